@@ -63,6 +63,10 @@ _CAVEATS: Final[Mapping[type, str]] = {
 }
 
 
+def is_built_in(obj: Any) -> bool:
+    return obj.metadata.name in _BUILT_IN_OBJECTS.get(type(obj), ())
+
+
 def add_missing_dependency_stubs(inventory: DumpInventory, listed_kinds: Collection[str]) -> None:
     """Adds placeholders for objects that pods need but the dump lacks."""
     present = {type(obj) for obj in inventory.all()}
@@ -73,9 +77,7 @@ def add_missing_dependency_stubs(inventory: DumpInventory, listed_kinds: Collect
                 continue
             # What a running pod uses exists. Otherwise, if the dump has other objects of this kind, the real
             # cluster probably lacked this one too.
-            if (is_running or type(obj) not in present) and obj.metadata.name not in _BUILT_IN_OBJECTS.get(
-                type(obj), ()
-            ):
+            if (is_running or type(obj) not in present) and not is_built_in(obj):
                 known = wanted.setdefault((type(obj), namespaced_name(obj)), obj)
                 if isinstance(obj, ConfigMap | Secret):
                     wanted[type(obj), namespaced_name(obj)] = replace(obj, data={**known.data, **obj.data})

@@ -113,12 +113,17 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
     reasons = [
         (name, text) for name in short or found for text in (found[name].limit, *found[name].remarks) if text
     ]
+    pods = [pod for name in found for pod in trial.pods_by_workload.get(name, ())]
     return build_answer(
         ledger.close(simulator.accepted),
         _format_summary(search, target, found, short),
         (("workload", "replicas", "more fit", "runs out first"), rows),
         (f"{name}: {text}" if len(found) > 1 else text for name, text in reasons),
-        replace(trial.result, notes=(*search.notes, *trial.result.notes)),
+        replace(
+            trial.result,
+            notes=(*search.notes, *trial.result.notes),
+            assumptions=trial.coverage.list_assumptions(pods),
+        ),
     )
 
 

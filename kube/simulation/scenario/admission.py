@@ -6,6 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.helpers.resources import Amounts, add_amounts, to_amounts
 from kube.api.quota.usage import compute_object_quota_usage
@@ -18,6 +20,7 @@ from kube.api.types.admissionregistration_v1 import (
     ValidatingAdmissionPolicyBinding,
     ValidatingWebhookConfiguration,
 )
+from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.core_v1 import Namespace, Pod, ResourceQuota, Service
 from kube.apimachinery.labels import matches_without_validation
 from kube.apimachinery.serializer import encode
@@ -94,15 +97,17 @@ class SkippedAdmission:
         return bool(absent - {hook.kind for hook in self._hooks})
 
     def list_webhooks(self, pods: Sequence[Pod]) -> list[str]:
-        """Returns the configurations of the webhooks that would see the creation of such pods."""
-        hooks = (hook for pod in pods for hook in self._find_hooks(pod, "CREATE"))
+        """Returns the configurations of the webhooks that would see such pods start."""
+        hooks = (
+            hook for pod in pods for hook in self._find_pod_hooks(pod) if not self._explain_outage(hook, pod)
+        )
         return sorted({_name_hook(hook) for hook in hooks if not hook.kind.endswith("Policy")})
 
     def check_pod(self, pod: Pod, last_admitted: str) -> Iterator[Omission]:
         """``last_admitted`` is the creationTimestamp of the dump's newest pod of the same template, or empty. That pod
         shows the effect of every webhook that existed by then. A policy's parameters may have changed since.
         """
-        for hook in self._find_hooks(pod, "CREATE"):
+        for hook in self._find_pod_hooks(pod):
             if outage := self._explain_outage(hook, pod):
                 yield Omission("admission", f"{_name_hook(hook)} {outage}")
             elif hook.kind.endswith("Policy") or not hook.created or hook.created > last_admitted:
@@ -119,7 +124,7 @@ class SkippedAdmission:
     def _explain_outage(self, hook: AdmissionHook, pod: Pod) -> str:
         """Returns why the webhook would not answer when this pod is replaced, or an empty string."""
         service = hook.required_service
-        servers = service and self._get_servers(service.namespace, service.name)
+        servers = service and self._get_servers(service.namespace, service.name, service.port or 443)
         if servers is None:
             return ""
         if not servers:
@@ -128,8 +133,8 @@ class SkippedAdmission:
         is_on_one_node = len({each.spec.node_name for each in servers}) == 1
         return "must admit the replacement of its only server" if is_server and is_on_one_node else ""
 
-    def _list_servers(self, namespace: str, name: str) -> list[Pod] | None:
-        """Returns a Service's ready pods, or None if the dump does not show them."""
+    def _list_servers(self, namespace: str, name: str, port: int) -> list[Pod] | None:
+        """Returns the ready pods behind a Service's port, or None if the dump does not show them."""
         for service in self._origin.objects_of_kind(Service):
             if (service.metadata.namespace, service.metadata.name) == (namespace, name):
                 break
@@ -137,6 +142,8 @@ class SkippedAdmission:
             return [] if "Service" in self._origin.listed_kinds else None
         if not service.spec.selector:
             return None
+        if all(each.port != port for each in service.spec.ports):
+            return []
         return [
             pod
             for pod in self._origin.objects_of_kind(Pod)
@@ -150,6 +157,13 @@ class SkippedAdmission:
             for subresource in ("scale", ""):
                 for hook in self._find_hooks(obj, "UPDATE", subresource):
                     yield object_reference(obj), _describe_hook(hook, "scaling")
+            yield from self._check_replica_set(obj, "UPDATE")
+
+    def _check_replica_set(self, workload: Any, operation: Operation) -> Iterator[tuple[str, Omission]]:
+        if isinstance(workload, Deployment):
+            metadata = replace(workload.metadata, labels=workload.spec.template.metadata.labels)
+            for hook in self._find_hooks(ReplicaSet(metadata=metadata), operation):
+                yield object_reference(workload), _describe_hook(hook, "its ReplicaSet")
 
     def check_untried_replicas(self, workload: Any) -> Iterator[Omission]:
         """``--fit`` computes a number of replicas that no request has asked for, so no policy has seen it."""
@@ -173,6 +187,8 @@ class SkippedAdmission:
             if has_pods([obj]):
                 for hook in self._find_hooks(obj, "CREATE" if name in new else "UPDATE"):
                     yield name, _describe_hook(hook, "the manifest")
+                yield from self._check_replica_set(obj, "CREATE")
+                yield from self._check_replica_set(obj, "UPDATE")
         if has_pods(objects) and self.may_lack_hooks:
             why = "the dump may lack webhooks or admission policies, which kube simulate --save-dump includes"
             yield CLUSTER, Omission("no-quotas", why)
@@ -196,6 +212,12 @@ class SkippedAdmission:
                     )
                     yield object_reference(quota), Omission("admission", why)
 
+    def _find_pod_hooks(self, pod: Pod) -> Iterator[AdmissionHook]:
+        """Yields the hooks that may see one of the requests that a new pod needs to become ready."""
+        yield from self._find_hooks(pod, "CREATE")
+        yield from self._find_hooks(pod, "CREATE", "binding")
+        yield from self._find_hooks(pod, "UPDATE", "status")
+
     def _find_hooks(
         self,
         obj: Any,
@@ -212,8 +234,10 @@ class SkippedAdmission:
         request = AdmissionAttributes(operation, resource, subresource, name, obj.metadata.name)
         namespace = self._namespaces.get(name)
         for hook in hooks:
-            # An Eviction or a Scale does not have the labels of its object.
-            selectors = [(hook.match.object_selector, {} if subresource else obj.metadata.labels)]
+            # A Binding, an Eviction or a Scale does not have the labels of its object.
+            selectors = [
+                (hook.match.object_selector, obj.metadata.labels if subresource in ("", "status") else {})
+            ]
             if namespace is not None and STAND_IN not in namespace.metadata.annotations:
                 labels = {**namespace.metadata.labels, "kubernetes.io/metadata.name": name}
                 selectors.append((hook.match.namespace_selector, labels))

@@ -32,7 +32,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.controllers.volume.attachment import inline_volumes_by_name
 from kube.controllers.volume.local_path_provisioner import SHARED
 from kube.simulation.scenario.admission import SkippedAdmission
-from kube.simulation.scenario.assumptions import ASSUMED_KINDS, Contradictions
+from kube.simulation.scenario.assumptions import ASSUMED_KINDS, Contradictions, list_assumptions
 from kube.simulation.scenario.comparison import (
     compare_nodes,
     compare_pod_specs,
@@ -170,6 +170,13 @@ class Coverage:
                 )
             elif before == "ready" and (problems := list(iter_pod_problems(pod, now))):
                 self._changed_health[uid] = Omission("unhealthy", format_name_list(problems))
+
+    def list_assumptions(self, pods: Sequence[Pod]) -> tuple[str, ...]:
+        """Returns what a yes assumes about such pods. Without a dump, it assumes nothing."""
+        if self.admission is None:
+            return ()
+        known = {name for name, obj in self._objects.items() if STAND_IN not in obj.metadata.annotations}
+        return tuple(list_assumptions(known, self.admission, pods))
 
     def find_omissions(self, pod: Pod, *, is_from_dump: bool = True) -> Iterator[Omission]:
         """Yields what the model lacks in order to create such a pod as the real cluster would."""

@@ -22,7 +22,7 @@ ACCEPTABLE_REASONS: Final = {
     "operator": "no operator runs that would replace their pods",
     "unlike-replacement": "their new pods differ from those in the dump",
     "unlike-dump": "the copy does not keep them as they are in the dump",
-    "absent-object": "the dump lacks objects that decide where their pods may run",
+    "absent-object": "the dump lacks objects that decide whether and where their pods run",
     "platform": "nothing shows that their images run on the operating system or architecture of their new nodes",
     "node-files": "nothing shows that their new nodes have the images or files that they need",
     "admission": "the real cluster may refuse or change some requests",

@@ -30,7 +30,6 @@ from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 from kube.simulation.scenario.admission import lacks_parameters, reads_masked_values
-from kube.simulation.scenario.assumptions import list_assumptions
 from kube.simulation.scenario.coverage import (
     Coverage,
     find_dump_omissions,
@@ -319,9 +318,7 @@ class ScenarioRun:
                 *describe_unsimulated_features(objects, schedulers, has_drivers=loaded.origin is not None),
             ),
         )
-        if loaded.origin is not None and coverage.admission is not None:
-            assumptions = list_assumptions(loaded.origin, coverage.admission, pods.list())
-            result = replace(result, assumptions=tuple(assumptions))
+        result = replace(result, assumptions=coverage.list_assumptions(pods.list()))
         check_steps(result.steps)
         trial = await self._build_trial(
             cluster,

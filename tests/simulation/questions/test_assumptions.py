@@ -49,6 +49,15 @@ CLUSTERS = {
     "one server": ([webhook("pods", **SERVER), SERVICE, *deployment("guard", ["a1"])], "its only server"),
     "no server": ([webhook("pods", **SERVER), SERVICE], "no ready server"),
     "no Service": ([webhook("pods", **SERVER), listed("Service")], "no ready server"),
+    "no server for bindings": ([webhook("pods/binding", **SERVER), SERVICE], "no ready server"),
+    "no such port": (
+        [
+            webhook("pods", clientConfig={"service": SERVER["clientConfig"]["service"] | {"port": 9}}),
+            SERVICE,
+            *deployment("guard", ["a1", "b1"]),
+        ],
+        "no ready server",
+    ),
     "failures are ignored": ([webhook("pods", **SERVER, failurePolicy="Ignore"), SERVICE], ""),
     "no parameters": (policy(paramKind={"apiVersion": "v1", "kind": "ConfigMap"}), "checks new pods"),
     "masked values": (
@@ -79,6 +88,24 @@ def test_a_secret_that_another_pod_reports_missing_is_not_assumed(tmp_path):
     assert "absent-object" in reasons(compute_headroom(simulator(tmp_path, objects), "deployment/web"))
 
 
+def test_an_image_that_another_pod_cannot_pull_is_not_assumed(tmp_path):
+    spec = {"containers": [container("main", 100) | {"image": "gone:1"}]}
+    waiting = {"name": "main", "image": "gone:1", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    other = pod("other", "b1", spec) | {"status": {"phase": "Pending", "containerStatuses": [waiting]}}
+    objects = [*BASE, *deployment("web", ["a1"], **spec), other]
+    assert "absent-object" in reasons(compute_headroom(simulator(tmp_path, objects), "deployment/web"))
+
+
+def test_a_new_workload_names_only_the_secrets_that_it_needs(tmp_path):
+    main = container("main", 100) | {"envFrom": [{"secretRef": {"name": "new"}}]}
+    new = workload("new", 1, imagePullSecrets=[{"name": "registry"}])
+    new["spec"]["template"]["spec"]["containers"] = [main]
+    (tmp_path / "new.json").write_text(json.dumps(new))
+    objects = [*BASE, *deployment("web", ["a1"], **NEEDS_SECRET)]
+    answer = compute_headroom(simulator(tmp_path, objects), tmp_path / "new.json")
+    assert answer.assumptions[1].endswith(": secret/new, secret/registry")
+
+
 def test_a_refusal_that_a_replica_set_reports_gives_no_yes(tmp_path):
     web = deployment("web", ["a1"])
     refusal = {
@@ -95,12 +122,13 @@ def test_a_refusal_that_a_replica_set_reports_gives_no_yes(tmp_path):
     "objects",
     [
         [webhook("", rules=SCALING)],
+        [webhook("", rules=[SCALING[0] | {"resources": ["replicasets"]}])],
         policy(
             matchConstraints={"resourceRules": SCALING},
             validations=[{"expression": "object.spec.replicas < 5"}],
         ),
     ],
-    ids=["webhook", "policy"],
+    ids=["webhook", "webhook for ReplicaSets", "policy"],
 )
 def test_more_replicas_are_unchecked_if_admission_may_limit_their_number(objects, tmp_path):
     assert reasons(compute_headroom(simulator(tmp_path, [*BASE, *WEB, *objects]), "deployment/web")) == {
@@ -125,6 +153,7 @@ def test_a_dump_has_no_inline_password_and_its_pods_stay_as_they_are(tmp_path):
         "readinessProbe": {
             "httpGet": {"port": 80, "path": "/?hunter4", "httpHeaders": [{"name": "a", "value": "hunter5"}]}
         },
+        "livenessProbe": {"grpc": {"port": 80, "service": "hunter8"}},
         "lifecycle": {"preStop": {"exec": {"command": ["hunter6"]}}},
     }
     objects = []

@@ -4,7 +4,16 @@ import re
 from typing import Any, Final
 
 MASK_PREFIX: Final = "masked-value-"
-MASKED_FIELDS: Final = ("annotations", "args", "command", "env", "httpGet", "lifecycle", "volumeAttributes")
+MASKED_FIELDS: Final = (
+    "annotations",
+    "args",
+    "command",
+    "env",
+    "grpc",
+    "httpGet",
+    "lifecycle",
+    "volumeAttributes",
+)
 """An admission policy that reads one of these can't be evaluated on a masked dump."""
 
 _FREE_TEXT: Final = frozenset(
@@ -13,8 +22,10 @@ _FREE_TEXT: Final = frozenset(
 _FREE_TEXT_BY_PARENT: Final = {
     "clientConfig": "url",
     "env": "value",
+    "grpc": "service",
     "httpGet": "path",
     "httpHeaders": "value",
+    "service": "path",
     "terminated": "message",
 }
 _READ_ANNOTATIONS: Final = re.compile(
