@@ -75,7 +75,8 @@ class ClusterPrograms:
             self.open_volumes()
         elif any(map(self._has_used_a_claim, pods)):
             get_logger(USER).warning(
-                "the files of PersistentVolumes are missing, so pods get empty volumes: restore this directory",
+                "the files of PersistentVolumes are missing, so pods get empty volumes. "
+                "Restore this directory, unless you have just upgraded from a release before 0.7.0, which had none",
                 directory=str(nodes_dir / VOLUMES_DIR_NAME),
             )
 

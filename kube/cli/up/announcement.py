@@ -1,6 +1,7 @@
 """The message that ``kube up`` prints when the cluster is ready."""
 
 import json
+import sys
 from pathlib import Path
 
 import click
@@ -25,6 +26,8 @@ def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bo
             click.echo(f"Containers: {runtime}{f' ({reason})' if reason else ''}")
         for of_nodes, port in facts.get("published", {}).items():
             click.echo(f"Port: 127.0.0.1:{port} leads to {of_nodes} of the nodes")
+        if sys.platform == "win32":  # its shells don't expand ~ for other programs
+            path = path.expanduser()
         click.echo(f"Try:  kubectl --kubeconfig {path} get nodes")
         if "dashboard" in facts:
             click.echo(f"Open: {facts['dashboard']}")

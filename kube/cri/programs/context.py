@@ -51,7 +51,9 @@ def resolve_mounted_path(container: ContainerConfig, path: str) -> Path:
     # A path from an environment variable has been rewritten already.
     if any(Path(path).is_relative_to(mount.host_path) for mount in container.mounts):
         return Path(path)
-    wanted = "/" + posixpath.normpath(posixpath.join("/", container.working_dir, path)).lstrip("/")
+    wanted = "/" + posixpath.normpath(
+        posixpath.join("/", container.working_dir, Path(path).as_posix())
+    ).lstrip("/")
     for mount in sorted(container.mounts, key=lambda each: len(each.container_path), reverse=True):
         if f"{wanted}/".startswith(f"{mount.container_path.rstrip('/')}/"):
             return Path(mount.host_path, wanted.removeprefix(mount.container_path).lstrip("/"))

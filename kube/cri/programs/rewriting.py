@@ -14,7 +14,7 @@ from kube.base.cache import memoize
 
 _UNSAFE_ENV_VAR_PATTERN: Final = re.compile(
     r"PATH|HOME|SHELL|TMPDIR|IFS|ENV|BASH_\w+|(?:LD|DYLD|GLIBC|MALLOC|PYTHON|PERL|RUBY|NODE|JAVA|JDK|GIT|SSL|OPENSSL)_?\w*"
-    r"|\w*_(?:OPTIONS|OPTS|PRELOAD)|GCONV_PATH|CLASSPATH"
+    r"|\w*_(?:OPTIONS|OPTS|PRELOAD)|GCONV_PATH|CLASSPATH|COMSPEC|PATHEXT"
 )
 """Environment variables that pods may not set, because they could make the host run other programs."""
 _HARMLESS_ENV_VAR_PATTERN: Final = re.compile(

@@ -134,8 +134,9 @@ class HostProgramRunner:
 
         def build_command(own: Sequence[str]) -> list[str]:
             words = [*own, *rewriter.rewrite_arguments((*container.command[1:], *container.args))]
-            if shutil.which(words[0], path=rule.environment.get("PATH")) is None:
+            if (found := shutil.which(words[0], path=rule.environment.get("PATH"))) is None:
                 raise RuntimeServiceError(f'the program "{words[0]}" is not found on the host')
+            _check_batch_arguments(found, words[len(own) :])
             account = _find_service_account_dir(container)
             if account is not None and sys.platform == "linux":
                 empty = self.directories.ensure_pod_dir(pod.uid) / f"{container.name}.run"
@@ -264,11 +265,23 @@ def _find_service_account_dir(container: ContainerConfig) -> str | None:
     return next((each.host_path for each in mounts), None)
 
 
+def _check_batch_arguments(program: str, arguments: Sequence[str]) -> None:
+    """Windows runs a batch file through cmd.exe, for which arguments can't be quoted safely."""
+    for argument in arguments if program.lower().endswith((".bat", ".cmd")) else ():
+        if any(each in argument for each in '"%!&<>^|\r\n'):
+            raise RuntimeServiceError(
+                f'"{program}" is a batch file, so cmd.exe would interpret the argument {argument!r}: '
+                "name an executable in the rule instead"
+            )
+
+
 async def _spawn(words: Sequence[str], variables: Mapping[str, str]) -> AnyProcess:
+    # Logs are UTF-8, but on Windows, Python writes to a pipe in the system's code page.
+    defaults = {"PYTHONIOENCODING": "utf-8"} if sys.platform == "win32" else {}
     try:
         return await create_subprocess(
             *words,
-            env={**os.environ, **variables},
+            env={**defaults, **os.environ, **variables},
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,

@@ -46,6 +46,7 @@ def write_files(
     long.
     """
     files = {_normalize_path(path): file for path, file in files.items()}
+    _check_case_collisions(target, files)
     link = target / DATA_SYMLINK_NAME
     old = target / link.readlink() if link.is_symlink() else None
     if old is None:
@@ -78,6 +79,16 @@ def make_directories(base: Path, path: str) -> None:
         if not base.is_dir():
             base.mkdir()
             base.chmod(_DIRECTORY_MODE)
+
+
+def _check_case_collisions(target: Path, files: Files) -> None:
+    seen: dict[str, str] = {}
+    for name in files:
+        other = seen.setdefault(name.casefold(), name)
+        if other != name and Path(str(target).swapcase()).exists():
+            raise ValueError(
+                f"invalid path: {other} and {name} are one file on this host, which ignores case: rename one"
+            )
 
 
 def _can_swap_symlinks(target: Path) -> bool:

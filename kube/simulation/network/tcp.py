@@ -26,7 +26,9 @@ class PacketLostError(Exception):
 
 
 def build_os_error(number: int, reason: str = "") -> OSError:
-    return OSError(number, f"{os.strerror(number)}: {reason}" if reason else os.strerror(number))
+    # Windows' C library has no messages for socket errors.
+    message = errno.errorcode[number] if os.name == "nt" else os.strerror(number)
+    return OSError(number, f"{message}: {reason}" if reason else message)
 
 
 class Kernel(Protocol):

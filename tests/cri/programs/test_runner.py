@@ -250,3 +250,17 @@ async def test_a_token_is_replaced_before_it_expires(kube_cluster: Cluster, monk
     script = f"cp {folder}/token old; while cmp -s {folder}/token old; do sleep 0.05; done; rm old"
     await run(kube_cluster, [f"cd $(mktemp -d); {script}"])
     await kube_cluster.client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Succeeded")
+
+
+async def test_a_batch_file_gets_no_argument_that_would_run_as_a_command(tmp_path):
+    (tmp_path / "tool.cmd").touch(0o755)
+    async with Cluster(programs=[ImageRule(image="tool", command=[str(tmp_path / "tool.cmd")])]) as cluster:
+        await run(cluster, ["a=1&b=2"], image="tool")
+        await cluster.client.wait_for("pod/web", lambda pod: "is a batch file" in repr(pod.status))
+
+
+async def test_a_python_program_logs_any_character():
+    async with Cluster(programs=[ImageRule(image="python", command=[sys.executable, "-c"])]) as cluster:
+        await run(cluster, ["print(chr(0x2713))"], image="python")
+        await cluster.client.wait_for("pod/web", "Succeeded")
+        assert (await cluster.client.logs("web")).strip() == "✓"

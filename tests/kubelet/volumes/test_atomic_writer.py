@@ -63,3 +63,13 @@ def test_a_path_that_leads_out_or_is_too_long_is_refused(tmp_path: Path, path: s
     with pytest.raises(ValueError, match="invalid path"):
         write_files(tmp_path, {path: FileProjection(b"", 0o644)}, NOW)
     assert not list(tmp_path.iterdir())
+
+
+def test_names_that_differ_only_in_case_are_never_merged(tmp_path: Path) -> None:
+    (tmp_path / "volume").mkdir()
+    if (tmp_path / "VOLUME").exists():
+        with pytest.raises(ValueError, match="ignores case"):
+            write_files(tmp_path / "volume", files(Key="1", key="2"), NOW)
+    else:
+        write_files(tmp_path / "volume", files(Key="1", key="2"), NOW)
+        assert shown(tmp_path / "volume") == {"Key": "1", "key": "2"}
