@@ -73,10 +73,9 @@ class ProxyHealthServer:
 
     def record_sync_queued(self) -> None:
         """Records that a change is waiting to be synced."""
-        now = self._clock.now()
-        self.metrics.record_sync_queued(now)
+        self.metrics.record_sync_queued(self._clock.now())
         if self._waiting_since is None:
-            self._waiting_since = now
+            self._waiting_since = self._clock.monotonic()
 
     def record_family_synced(self, family: str) -> None:
         self._updated[family] = self._clock.now()
@@ -90,7 +89,7 @@ class ProxyHealthServer:
         if path not in {"/healthz", "/livez"}:
             return _NOT_FOUND
         now, since = self._clock.now(), self._waiting_since
-        is_healthy = since is None or now - since < HEALTH_TIMEOUT_SECONDS
+        is_healthy = since is None or self._clock.monotonic() - since < HEALTH_TIMEOUT_SECONDS
         is_ok = is_healthy and (path == "/livez" or _is_eligible_for_load_balancer(self.node))
         last = now if is_ok else max(self._updated.values(), default=0.0)
         response: dict[str, Any] = {
