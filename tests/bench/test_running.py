@@ -66,6 +66,17 @@ def test_a_copy_that_would_call_the_original_service_is_refused(server):
     )
     with pytest.raises(BenchmarkError, match=r"db\.prod leads to an existing Service"):
         measure(server, save(service("db"), obj("ConfigMap", data={"host": "db.prod", "file": "db.conf"})))
+    for host, options in (
+        ("db.prod", ""),
+        ("tcp://db.prod.svc.cluster.local:5", ""),
+        ("db", "-n prod"),
+        ("http://db-0.db:5/", "-n prod"),
+    ):
+        caller = deployment(containers=[{"name": "a", "image": "a", "env": [{"name": "A", "value": host}]}])
+        with pytest.raises(BenchmarkError, match=r"db\S* leads to an existing Service"):
+            measure(server, save(caller), options)
+    harmless = obj("ConfigMap", data={"a": "the db is db.prod.example.com", "b": "kubernetes.default.svc"})
+    assert medians(measure(server, save(harmless), "-n prod"))["create: throughput"] > 0
 
 
 def test_the_flag_allows_an_effect_and_a_workload_without_pods_is_reported(server):

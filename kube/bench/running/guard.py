@@ -13,6 +13,7 @@ from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.bench.http.target import RunTarget
 from kube.bench.inputs import effects
 from kube.bench.inputs.effects import DISK, NEIGHBORS, UNKNOWN, Harm
+from kube.bench.inputs.host_names import find_service_names
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, CRD, RUN, Source, Tree, find_values, get_map, get_storage_class
 from kube.bench.inputs.templates import Copier
@@ -21,8 +22,10 @@ from kube.bench.running.discovery import Discovery, Resource
 Harms = Iterator[tuple[str, Harm]]
 _SHARED_NAME = "has a name by which others can use it, and the cleanup would remove it"
 _NEW_API = Harm("cluster", "adds an API for everyone, and the cleanup would delete all objects of that kind")
+_SERVICES = Resource("v1", "services", True)
+_SHARED_SERVICES = {("kubernetes", "default"), ("kube-dns", "kube-system")}
 _SELECTING_RESOURCES = (
-    Resource("v1", "services", True),
+    _SERVICES,
     Resource("policy/v1", "poddisruptionbudgets", True),
 )
 _ADOPTING_RESOURCES = (
@@ -73,16 +76,31 @@ class Guard:
             yield from self._check_neighbors(source, original)
 
     def _check_host_names(self) -> Harms:
-        """Only the cluster can tell that ``db.prod`` is the original of the manifest's Service."""
+        """Only the cluster can tell that ``db.prod`` is a Service, to which a copy's programs could write."""
+        everywhere = self._list("/api/v1/services")
         for sources in (self._plan.setup, *self._plan.sources.values()):
             copier = Copier(self._plan, sources, self._target.run_id)
-            for source in sources:
-                copier.build_tree(source)
-            for name, namespace in sorted(copier.ambiguous_hosts):
-                services = self._list(Resource("v1", "services", True).build_path(namespace))
-                if any(each["metadata"]["name"] == name for each in services or ()):
-                    why = f"leads to an existing Service, and not to the copy's: write {name}"
-                    yield f"the host name {name}.{namespace}", Harm("neighbors", why)
+            named = {
+                each
+                for source in sources
+                for each in find_service_names(replace(source, tree=copier.build_tree(source)))
+            }
+            services = list(everywhere or ())
+            if everywhere is None:
+                namespaces = {self._plan.namespace, *(each for _, each in copier.ambiguous_hosts)}
+                for namespace in filter(None, namespaces):
+                    services += self._list(_SERVICES.build_path(namespace)) or ()
+            existing = {
+                (each["metadata"]["name"], each["metadata"]["namespace"]) for each in services
+            } - _SHARED_SERVICES
+            own = {each.name for each in sources if each.builtin_kind == "Service"}
+            for name, namespace in sorted(named | copier.ambiguous_hosts):
+                if (name, namespace or self._plan.namespace) in existing:
+                    why = "leads to an existing Service"
+                    if name in own:
+                        suffix = f".{self._plan.namespace}.svc" if self._plan.namespace else ""
+                        why += f", and not to the copy's: write {name}{suffix}"
+                    yield f"the host name {name}.{namespace}".rstrip("."), Harm("neighbors", why)
 
     def _check_name(self, source: Source) -> Harms:
         if RUN in source.name or source.builtin_kind in (*effects.ADMISSION_KINDS, "APIService"):
