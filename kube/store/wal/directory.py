@@ -332,6 +332,8 @@ def _describe_recovery(path: Path, stored: StoreMetadataFile, rng: random.Random
             "If a majority of the members still runs, replace this one with etcdctl member remove and etcdctl "
             "member add. Otherwise, acknowledged writes may be lost."
         )
+    if (path / "nodes").is_dir():
+        advice += f" After a restore, copy {path / 'nodes'} into the new directory, because it has the files of volumes."
     restore = (
         f"--data-dir {shlex.quote(f'{path.absolute()}-restored')} --replicas {len(stored.members)} "
         "--bump-revision 1000000000 --mark-compacted"
