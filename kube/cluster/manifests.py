@@ -3,7 +3,9 @@ changed since the last start, so a restart keeps what was changed or deleted at 
 """
 
 import asyncio
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from hashlib import sha256
 from typing import Any, Final
 
@@ -14,12 +16,15 @@ from kube.apimachinery.errors import ApiError, ConflictError
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.cluster.start import StartupTaskRunner
+from kube.sdk import manifests
 from kube.sdk.client import Client
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem, read_objects
 from kube.store.kv import Store
 
 _DIGESTS_KEY: Final = b"/kube-actors/manifests"
-"""Holds a digest of each applied manifest. It is not an API object, so that no webhook or policy can block it."""
+"""Holds a digest of each applied manifest, and the ID of each object that an unfinished start may have overwritten.
+It is not an API object, so that no webhook or policy can block it.
+"""
 WEBHOOK_WAIT_SECONDS: Final = 5.0
 """How long a start waits for a webhook that blocks a manifest. Its pod may be about to become ready."""
 _RETRY_SECONDS: Final = 0.5
@@ -66,18 +71,20 @@ async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_
     stored = (await store.range(_DIGESTS_KEY)).kvs
     before = msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
     digests = [_compute_digest(item) for item in items]
-    changed = [item for item, digest in zip(items, digests, strict=True) if digest not in before]
-    if not before.issubset(digests):
-        # If this start fails halfway, a rollback must find the earlier manifests changed, and apply them.
-        await store.put(_DIGESTS_KEY, msgspec.json.encode([each for each in digests if each in before]))
+    unchanged = {
+        digest
+        for item, digest in zip(items, digests, strict=True)
+        if digest in before and _identify(item.tree) not in before
+    }
+    changed = [item for item, digest in zip(items, digests, strict=True) if digest not in unchanged]
     if stored:
         try:
-            await _apply_with_dependencies(client, changed, items)
+            await _apply_with_dependencies(client, partial(_overwrite, client, store, before), changed, items)
         except ApiError as error:
             if not _is_webhook_unavailable(error):
                 raise
             # Another manifest may repair the webhook. Record each, so that no retry undoes changes made at run time.
-            applied = before.intersection(digests)
+            applied = set(unchanged)
             for item in changed:
                 with suppress(ApiError):
                     await client.apply([item], force=True)
@@ -88,7 +95,7 @@ async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_
         await _apply_unless_conflicting(client, items)
     else:
         await client.apply(items)
-    if changed:
+    if changed or before != unchanged:
         await store.put(_DIGESTS_KEY, msgspec.json.encode(digests))
 
 
@@ -97,16 +104,51 @@ def _compute_digest(item: ManifestItem) -> str:
     return sha256(msgspec.json.encode(tree, order="sorted")).hexdigest()[:16]
 
 
-async def _apply_with_dependencies(client: Client, changed: list[Any], items: list[Any]) -> None:
+def _identify(tree: Any) -> str:
+    metadata = tree.get("metadata")
+    if not isinstance(metadata, Mapping):  # the apply reports this
+        return ""
+    return f"{tree.get('kind')}/{metadata.get('namespace') or 'default'}/{metadata.get('name')}"
+
+
+async def _overwrite(client: Client, store: Store, record: set[str], items: list[Any]) -> None:
+    """Adds the overwritten objects to ``record``. If this start fails, a rollback applies those again, and no others."""
+
+    async def write(_: Any, tree: Any, **options: Any) -> Any:
+        try:
+            (written,) = await client.apply([tree], force=True, **options)
+        except ApiError as error:
+            if error.code >= 500:  # it may have been written
+                record.add(_identify(tree))
+            raise
+        record.add(_identify(tree))
+        return written
+
+    if not items:
+        return
+    # If the process is killed, any of them may have been written.
+    await store.put(
+        _DIGESTS_KEY, msgspec.json.encode(sorted(record | {_identify(each.tree) for each in items}))
+    )
     try:
-        await client.apply(changed, force=True)
+        await manifests.apply(items, client._decode_manifest_item, write, None, dry_run=False)  # noqa: SLF001  # internal API
+    except ApiError:
+        await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(record)))
+        raise
+
+
+async def _apply_with_dependencies(
+    client: Client, apply: Callable[[list[Any]], Awaitable[None]], changed: list[Any], items: list[Any]
+) -> None:
+    try:
+        await apply(changed)
     except ApiError as error:
         if error.code not in (400, 404):
             raise
         # The namespace or CRD of a changed object may have been deleted at run time.
         dependencies = [item for item in items if item.type in KINDS_APPLIED_FIRST]
         missing = [item for item in dependencies if await client.get(item.tree, missing_ok=True) is None]
-        await client.apply([*missing, *changed], force=True)
+        await apply([*missing, *changed])
 
 
 async def _apply_unless_conflicting(client: Client, items: list[Any]) -> None:

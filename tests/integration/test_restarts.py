@@ -88,6 +88,17 @@ async def test_a_manifest_that_an_absent_webhook_blocks_is_applied_later(tmp_pat
         await cluster.client.wait_for("secret/new", lambda _: True)
 
 
+async def test_a_rollback_keeps_the_objects_that_the_failed_start_did_not_write(tmp_path):
+    good = [SECRET % name for name in ("rejected", "not-reached", "left-out")]
+    bad = [SECRET % "rejected, labels: {a: in valid}", SECRET % "not-reached, labels: {a: b}"]
+    async with Cluster(data_dir=tmp_path, manifests=good) as cluster:
+        await cluster.client.delete_collection("secrets", namespace="default")
+    with pytest.raises(ApiError):
+        await Cluster(data_dir=tmp_path, manifests=bad).start()
+    async with Cluster(data_dir=tmp_path, manifests=good) as cluster:
+        assert not (await cluster.client.list("secrets", namespace="default")).items
+
+
 async def test_the_previous_kubernetes_version_starts_after_a_failed_upgrade(tmp_path):
     async with Cluster(data_dir=tmp_path, kubernetes_version="1.34"):
         pass
