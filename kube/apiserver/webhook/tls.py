@@ -1,6 +1,5 @@
 """TLS contexts for external servers. They accept the same certificates as Go's clients."""
 
-import asyncio
 import ssl
 from typing import Final
 
@@ -8,6 +7,7 @@ from msgspec import Struct
 
 from kube.apiserver.webhook.errors import InvalidTLSConfigError
 from kube.base.cache import LruCache
+from kube.base.concurrency.offload import run_in_thread
 from kube.base.wire import pem
 
 _MAX_CONTEXTS: Final = 200
@@ -43,7 +43,7 @@ class TlsContextCache:
             # If no CA is configured, the system CAs are loaded. That takes 20 ms or more, so it runs in a
             # thread.
             make = create_context if trust.ca or trust.insecure else None
-            found = make(trust) if make is not None else await asyncio.to_thread(create_context, trust)
+            found = make(trust) if make is not None else await run_in_thread(lambda: create_context(trust))
             self._cache[trust] = found
         return found
 

@@ -6,6 +6,7 @@ a thread. It must therefore have no side effects, and the objects that it reads 
 
 import asyncio
 import sys
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -31,6 +32,8 @@ Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
 """The cost up to which a computation counts as part of its caller's unit of work, and does not yield."""
+_GIL_HANDOFF_INTERVAL_SECONDS: Final = 0.002
+_GIL_HANDOFF_SECONDS: Final = 0.00005
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would
 compete with the loop for the GIL.
@@ -64,6 +67,26 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         return await run_in_thread(partial(elsewhere.run, check, *values))
 
 
+async def wait_for_thread(result: asyncio.Future[T]) -> T:
+    """Awaits a thread's result, and regularly releases the GIL for long enough that the thread can take it.
+
+    A busy loop releases the GIL in each iteration, and takes it back before a waiting thread has woken up. That
+    also restarts the thread's switch interval, so it could starve for seconds.
+    """
+    loop = result.get_loop()
+
+    def hand_off() -> None:
+        nonlocal timer
+        time.sleep(_GIL_HANDOFF_SECONDS)
+        timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, hand_off)
+
+    timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, hand_off)
+    try:
+        return await result
+    finally:
+        timer.cancel()
+
+
 async def run_in_thread(work: Callable[[], T]) -> T:
     """Runs blocking work in a thread and returns its result.
 
@@ -79,7 +102,7 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         return work()
     _PENDING_THREAD_CALLS[loop] = _PENDING_THREAD_CALLS.get(loop, 0) + 1
     try:
-        return await result
+        return await wait_for_thread(result)
     finally:
         _PENDING_THREAD_CALLS[loop] -= 1
 
@@ -92,7 +115,7 @@ async def import_in_thread(*modules: str) -> None:
             ThreadPoolExecutor(1) as thread,
             suppress(NotImplementedError),
         ):  # a virtual-time loop has no threads
-            await loop.run_in_executor(thread, lambda: list(map(import_module, missing)))
+            await wait_for_thread(loop.run_in_executor(thread, lambda: list(map(import_module, missing))))
 
 
 def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:

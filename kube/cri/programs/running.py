@@ -11,6 +11,7 @@ from msgspec import Struct, field
 
 from kube.api.types.core_v1 import Pod
 from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks
+from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig
@@ -72,7 +73,7 @@ class ContainerProcessOrTask:
         if self.exit_code is not None or not session:
             return False
         # Use a thread, because scanning all host processes would block the event loop.
-        if port not in self._open and await asyncio.to_thread(is_session_listening, session, port):
+        if port not in self._open and await run_in_thread(lambda: is_session_listening(session, port)):
             self._open.add(port)
         return port in self._open
 

@@ -7,6 +7,8 @@ from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, Protocol, TypeVar
 
+from kube.base.concurrency.offload import wait_for_thread
+
 T = TypeVar("T")
 
 
@@ -74,7 +76,7 @@ class ThreadedIoExecutor:
             self._thread.start()
         job = _BlockingIoJob(asyncio.get_running_loop(), work)
         self._queue.put(job)
-        result: T = await job.waiter
+        result: T = await wait_for_thread(job.waiter)
         return result
 
     def close(self) -> None:
