@@ -1,6 +1,7 @@
 """Maintains metadata.managedFields for the writes to one resource or subresource."""
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
@@ -48,6 +49,8 @@ from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.reset_fields import keep_all_fields, list_reset_fields, reset_fields_filter
 from kube.base.cache import memoize, memoize_recent_calls
 from kube.base.on_demand import cached_property
+
+_get_entry_identity: Final = attrgetter("manager", "operation", "subresource")
 
 
 class _KindVersionConverter:
@@ -173,6 +176,8 @@ class ManagedFieldsTracker:
         """Returns the entries after an ordinary write, or None if it needs the general algorithm."""
         if self._ignored is None or len(held) >= MAX_UPDATERS:
             return None
+        if len(held) > 1 and len(set(map(_get_entry_identity, held))) < len(held):
+            return None  # as in Kubernetes, scaling to the current size leaves two entries of one manager
         try:
             for entry in held:
                 if entry.api_version != self._version:

@@ -255,3 +255,13 @@ def test_first_statuses():
         assert owned["kubelet"] == change.added | change.modified
         assert entries[:1] == pod.metadata.managed_fields
         assert entries[1].time == f"1970-01-01T00:00:0{now}Z"
+
+
+def test_only_the_last_of_two_entries_of_one_manager_is_kept():
+    tracker = fields(subresource="")
+    first, last = (
+        tracker.record_write(None, v.Pod(metadata=ObjectMeta(labels={key: ""})), "a", 0) for key in "xy"
+    )
+    entries = first.metadata.managed_fields + last.metadata.managed_fields
+    pod = v.Pod(metadata=ObjectMeta(labels={"x": "", "y": ""}, managed_fields=entries))
+    assert tracker.record_write(pod, pod, "b", 1).metadata.managed_fields == entries[1:]
