@@ -6,9 +6,9 @@ objects or pass in invalid ones, so its client uses this transport.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from msgspec.json import Encoder
 from msgspec.structs import replace
@@ -23,6 +23,7 @@ from kube.base.concurrency.checkpoints import get_checkpoint_scheduler, iter_bat
 from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
+from kube.client.kinds import is_user_class
 
 T = TypeVar("T")
 
@@ -35,27 +36,35 @@ def deep_copy(obj: T) -> T:
     return serializer.decode(type(obj), serializer.encode(obj))
 
 
-async def wait_for_time_to_convert(source: Any) -> Any:
+async def wait_for_time_to_convert(source: Any, flow: Hashable) -> Any:
     """Keeps thousands of concurrent writes from converting their objects in one event loop iteration.
 
-    Returns ``source`` as it was at the call, because its owner may change it during the wait. Only a plain
-    dict, a string or an object of a built-in kind waits, because saving anything else costs as much as converting it.
+    Returns ``source`` as it was at the call, because its owner may change it during the wait. Files, iterables
+    and other libraries' objects don't wait, because they can't be saved cheaply. Writes take turns by ``flow`` and kind.
     """
     scheduler = get_checkpoint_scheduler()
     if scheduler.may_continue_without_yielding(_COPY_COST_MICROSECONDS, "writes"):
         return source
     cls = type(source)
-    if cls is not dict and cls is not str and not cls.__module__.startswith("kube.api.types."):
+    if (
+        cls is not dict
+        and cls is not str
+        and not (cls.__module__.startswith("kube.api.types.") or is_user_class(cls))
+    ):
         return source
     try:
         saved = _encode_unsorted(source)
     except Exception:  # noqa: BLE001  # the conversion explains a value that does not belong in a manifest
         return source
-    flow = IS_IN_WEBHOOK.get(), str(source.get("kind")) if cls is dict else cls
+    flow = flow, IS_IN_WEBHOOK.get(), str(source.get("kind")) if cls is dict else cls
     await scheduler.wait_for_time_slice(_COPY_COST_MICROSECONDS, "writes", None, flow)
     with suppress(Exception):  # it has changed if it can't be encoded any more
         if _encode_unsorted(source) == saved:
             return source
+    if is_user_class(cls):
+        from kube.client.classes.codec import decode_tree  # noqa: PLC0415  # lazy import: rarely needed
+
+        return decode_tree(cls, cast("Any", parse_json(saved)))
     try:
         return parse_json(saved) if cls is dict else serializer.decode(cls, saved)
     except serializer.DecodeError as error:

@@ -453,8 +453,13 @@ class TypedClient:
     def _get_transport_for(self, kind: object) -> Transport:
         """Returns a transport whose objects have the type that ``kind`` promises."""
         if isinstance(kind, type) and kind not in self._resources_by_type and is_user_class(kind):
-            return class_transport.ClassTransport(self.transport, kind, self._recent_objects)
+            return class_transport.ClassTransport(
+                self.transport, kind, self._recent_objects, self._checkpoint
+            )
         return self.transport
+
+    async def _checkpoint(self) -> None:
+        """A subclass may yield to the event loop here, which this pure module can't."""
 
     def _lookup_resource(self, obj: Any) -> Resource:
         """Looks up an object's resource, and caches it in ``_resources_by_type`` for built-in types. Raises

@@ -39,6 +39,7 @@ from kube.apiserver.webhook.in_process import InProcessWebhooks
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
@@ -368,7 +369,7 @@ class Client(TypedClient):
         it. ``field_manager`` defaults to ``kube-actors``, or to the controller's name inside a
         ``Controller``.
         """
-        source = await wait_for_time_to_convert(source)
+        source = await wait_for_time_to_convert(source, self)
         patch = partial(
             self._patch_target,
             type="apply",
@@ -518,6 +519,8 @@ class Client(TypedClient):
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
         if models.is_kubernetes_client_model(patch):
             patch = models.to_manifest(patch)
+        if options["type"] != "apply":  # Client.apply has waited already
+            patch = await wait_for_time_to_convert(patch, (self, resource.plural))
         with mistakes.annotate_patch_errors(patch, resource, subresource):
             patched = await super().patch(
                 get_user_class(kind) or resource,
@@ -550,6 +553,7 @@ class Client(TypedClient):
         returns a NotFound Status if the object does not exist.
         """
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
+        await wait_for_time_to_convert(name, (self, resource.plural))
         try:
             return await super().delete(
                 get_user_class(kind) or resource,
@@ -1045,6 +1049,8 @@ class Client(TypedClient):
                 await self._kinds.resolve_gvk(*convert.get_type_meta(given)),
                 given.get("metadata") or {},
             )
+            if isinstance(metadata, ObjectMeta):
+                metadata = convert.to_dict(metadata)
             name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
         elif isinstance(given, str) and not name:
             kind, _, name = given.partition("/")
@@ -1102,6 +1108,9 @@ class Client(TypedClient):
             return item.decode(self.resources), None
         return item.decode_leniently(self.resources)
 
+    async def _checkpoint(self) -> None:
+        await checkpoint()
+
     # Sending requests: TypedClient's methods call the three that begin with _send
 
     async def _send_write(
@@ -1113,7 +1122,7 @@ class Client(TypedClient):
         subresource: str = "",
         **_: Any,
     ) -> Any:
-        obj = await wait_for_time_to_convert(obj)
+        obj = await wait_for_time_to_convert(obj, self)
         warnings: list[str] = []
         body, unknown, tree = None, None, None
         if type(obj) is not dict and models.is_kubernetes_client_model(obj):

@@ -195,6 +195,8 @@ def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[Manifest
                 f"this is not a Kubernetes object: {serializer.encode(tree)[:40].decode(errors='replace')}"
             )
         api_version, kind = convert.get_type_meta(tree)
+        if isinstance(tree.get("metadata"), ApiStruct):
+            tree = {**tree, "metadata": convert.to_dict(tree["metadata"])}
     if not (kind.endswith("List") and isinstance(tree.get("items", 0), list | tuple | None)):
         yield ManifestItem(tree, place)
         return

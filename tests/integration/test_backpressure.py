@@ -8,8 +8,9 @@ from collections import Counter
 
 import pytest
 
+from benchmarks.apiserver import fairness
 from benchmarks.cluster.scaling_workloads import manifest, pod, workload
-from kube import Client, Cluster, Operator, Webhook
+from kube import Client, Cluster, CustomResource, Operator, Webhook
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -143,8 +144,13 @@ def test_concurrent_writes_send_their_manifest_as_it_was_at_the_call():
     assert run(main()) == [f"map-{number}" for number in range(500)]
 
 
-def test_concurrent_writes_send_their_typed_object_as_it_was_at_the_call():
-    shared = ConfigMap(metadata=ObjectMeta(generate_name="map-"), data={"number": ""})
+class Note(CustomResource, group="example.com"):
+    data: dict[str, str]
+
+
+@pytest.mark.parametrize("cls", [ConfigMap, Note])
+def test_concurrent_writes_send_their_typed_object_as_it_was_at_the_call(cls):
+    shared = cls(metadata=ObjectMeta(generate_name="map-"), data={"number": ""})
 
     async def create(client, number: int):
         shared.data["number"] = str(number)
@@ -152,6 +158,8 @@ def test_concurrent_writes_send_their_typed_object_as_it_was_at_the_call():
 
     async def main() -> list[int]:
         async with new_cluster(0) as cluster:
+            await cluster.client.apply(Note)
+            await cluster.client.list(Note)
             return await asyncio.gather(*(create(cluster.client, number) for number in range(500)))
 
     assert run(main()) == list(range(500))
@@ -178,6 +186,36 @@ def test_a_large_gather_and_a_large_list_are_copied_over_many_iterations(build, 
             assert max(counts) < 1000
 
     run(main())
+
+
+def test_a_gather_does_not_delay_the_same_kind_in_another_cluster():
+    async def main() -> None:
+        async with new_cluster(0) as busy, new_cluster(0) as other:
+            writes = [
+                asyncio.create_task(busy.client.create(manifest("v1", "Secret", n))) for n in range(2000)
+            ]
+            await asyncio.sleep(0)
+            await other.client.create(manifest("v1", "Secret", 0))
+            assert sum(each.done() for each in writes) < 1000
+            await asyncio.gather(*writes)
+
+    run(main())
+
+
+@pytest.mark.long
+async def test_a_loop_that_is_never_idle_lets_the_disks_thread_run(tmp_path):
+    async def compute() -> None:
+        while True:
+            fairness.compute(0.002)
+            await asyncio.sleep(0)
+
+    async with Cluster(data_dir=tmp_path, nodes=0) as cluster, asyncio.TaskGroup() as tasks:
+        host = tasks.create_task(compute())
+        async with asyncio.timeout(60):
+            for number in range(100):
+                await cluster.client.create(manifest("v1", "Secret", number))
+        host.cancel()
+        assert len(await cluster.client.list("secrets")) == 100
 
 
 async def keep_backlog(cluster, seconds_per_iteration: float) -> None:

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 import kube
+from kube import Cluster
 from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
@@ -146,3 +147,11 @@ async def test_an_unknown_field_beside_a_wrong_type_is_an_api_error(older):
 def test_a_value_without_a_json_form_is_named_by_its_field():
     with pytest.raises(kube.ApiError, match="labels"):
         kube.to_dict(ConfigMap(metadata=ObjectMeta(labels={"a": object()})))
+
+
+async def test_a_dict_may_have_typed_metadata():
+    mixed = {"apiVersion": "v1", "kind": "Secret", "metadata": ObjectMeta(name="a")}
+    async with Cluster(nodes=0) as cluster:
+        assert (await cluster.client.apply(mixed))[0].metadata.name == "a"
+        await cluster.client.delete(mixed)
+        assert await cluster.client.get("secret/a", missing_ok=True) is None

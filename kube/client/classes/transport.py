@@ -1,6 +1,6 @@
 """A transport that takes and returns the instances of a user's class, in front of any other transport."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
 from msgspec.structs import replace
@@ -22,7 +22,10 @@ RecentObjects = dict[tuple[str, str, str], Any]
 """The last objects that a client has converted, as the server sent them, by apiVersion, uid and
 resourceVersion. They save an update the request for the stored object.
 """
+Checkpoint = Callable[[], Awaitable[None]]
+"""Lets other tasks run during the conversion of a long list."""
 _MAX_RECENT_OBJECTS: Final = 16
+_ITEMS_PER_CHECKPOINT: Final = 64
 _ABSENT: Final = object()
 
 
@@ -37,12 +40,15 @@ class ClassTransport:
     watches log such an object and go on.
     """
 
-    def __init__(self, inner: Transport, cls: type, recent: RecentObjects) -> None:
+    def __init__(
+        self, inner: Transport, cls: type, recent: RecentObjects, checkpoint: Checkpoint | None = None
+    ) -> None:
         codec.inspect_class(cls)
         self._inner = inner
         self._cls = cls
         self._kind = get_api_version_and_kind(cls)[1]
         self._recent = recent
+        self._checkpoint = checkpoint
         self._last: dict[Key, Any] = {}
         """The last instance of each listed or watched object, or None if it has never fitted. When an informer
         lists again, it stands in for a version that does not fit, which would otherwise look like a deletion.
@@ -53,7 +59,7 @@ class ClassTransport:
             request = await self._convert_body(request)
         response = await self._inner.call(request)
         if isinstance(response, ObjectList):
-            return self._convert_list(response)
+            return await self._convert_list(response)
         if getattr(response, "kind", "") != self._kind:
             return response
         if request.verb == "delete":
@@ -111,10 +117,12 @@ class ClassTransport:
         merged = merge_changes(stored, seen, new, codec.inspect_class(self._cls))
         return {**merged, "metadata": new["metadata"]}
 
-    def _convert_list(self, listed: ObjectList[Any]) -> ObjectList[Any]:
+    async def _convert_list(self, listed: ObjectList[Any]) -> ObjectList[Any]:
         items: list[Any] = []
         skipped = []
-        for each in listed:
+        for number, each in enumerate(listed, 1):
+            if self._checkpoint is not None and number % _ITEMS_PER_CHECKPOINT == 0:
+                await self._checkpoint()
             try:
                 items.append(codec.decode(self._cls, each))
             except ClassMismatchError as error:
