@@ -74,6 +74,7 @@ async def wait_for_thread(result: asyncio.Future[T]) -> T:
     also restarts the thread's switch interval, so it could starve for seconds.
     """
     loop = result.get_loop()
+    timer: asyncio.TimerHandle
 
     def hand_off() -> None:
         nonlocal timer
