@@ -12,6 +12,7 @@ if sys.platform != "win32":
     import uvloop
 
     PLAIN_LOOPS["uvloop"] = uvloop.run
+run_on_fastest_loop: Final = PLAIN_LOOPS.get("uvloop", asyncio.run)
 
 T = TypeVar("T")
 GC_THRESHOLDS: Final = (20_000, 125, 100)
@@ -35,7 +36,7 @@ def collector_of_kube_up() -> Iterator[None]:
 def run_as_kube_up(main: Coroutine[Any, Any, T]) -> T:
     """Run on uvloop, except on Windows, and with less frequent garbage collection."""
     with collector_of_kube_up():
-        return PLAIN_LOOPS.get("uvloop", asyncio.run)(main)
+        return run_on_fastest_loop(main)
 
 
 LOOPS: Final[Mapping[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {

@@ -1,13 +1,11 @@
 """An idle hour of three nodes with `Cluster.advance`, compared with the same hour on virtual time."""
 
-import asyncio
 import time
 from argparse import Namespace
 from typing import Any
 
-import uvloop
-
 from benchmarks.harness import Parser, Report
+from benchmarks.loops import PLAIN_LOOPS
 from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run as run_virtually
@@ -37,9 +35,8 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: Namespace) -> None:
     virtual = report.row("on virtual time", "s")
-    loops = {"asyncio": asyncio.run, "uvloop": uvloop.run}
-    rows = {name: report.row(f"on {name}", "times", chart="Beside virtual time") for name in loops}
+    rows = {name: report.row(f"on {name}", "times", chart="Beside virtual time") for name in PLAIN_LOOPS}
     for _ in report.runs(options.runs):
         virtual.samples.append(run_virtually(hour(is_virtual=True)))
-        for name, run_on_loop in loops.items():
+        for name, run_on_loop in PLAIN_LOOPS.items():
             rows[name].samples.append(run_on_loop(hour()) / virtual.samples[-1])

@@ -12,8 +12,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import cast
 
-import uvloop
-
 from benchmarks.store.extras import hpack, messages
 from benchmarks.store.http2 import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, SETTINGS, WINDOW_UPDATE, frame
 from benchmarks.store.servers import Server
@@ -87,4 +85,6 @@ async def main(port: int) -> None:
 
 
 if __name__ == "__main__":
+    import uvloop  # the benchmark also imports this module on Windows
+
     uvloop.run(main(int(sys.argv[1])))

@@ -10,9 +10,8 @@ from functools import partial
 from itertools import product
 from typing import Any, Protocol
 
-import uvloop
-
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
+from benchmarks.loops import run_on_fastest_loop
 from benchmarks.store import echo, workloads
 from benchmarks.store.extras import messages, require_extras
 from benchmarks.store.http2 import Caller, Duplex, Workload, connect, during
@@ -266,7 +265,7 @@ def run(report: Report, options: Namespace) -> None:
                     loop = watch_loop(server, clients, size, options.seconds, rows[case])
                 else:
                     loop = closed_loop(server, OPS[op](clients, size), clients, options.seconds, rows[case])
-                uvloop.run(loop)
+                run_on_fastest_loop(loop)
     _compare(report, rows)
 
 

@@ -6,9 +6,8 @@ import time
 from argparse import Namespace
 from pathlib import Path
 
-import uvloop
-
 from benchmarks.harness import Parser, Report, timed
+from benchmarks.loops import run_on_fastest_loop
 from benchmarks.store.extras import require_extras
 from benchmarks.store.members import open_store
 from benchmarks.store.memory import value
@@ -58,7 +57,7 @@ def run(report: Report, options: Namespace) -> None:
         data = root / "data"
         report.progress(f"writing {options.keys:,} keys")
         begin = time.perf_counter()
-        uvloop.run(fill(data, options.replicas, options.keys, options.size))
+        run_on_fastest_loop(fill(data, options.replicas, options.keys, options.size))
         filling = report.row("filled", "s")
         filling.samples.append(time.perf_counter() - begin)
         os.sync()  # otherwise the system would still write these pages during the measurement
