@@ -92,7 +92,8 @@ class _Listener:
     def close(self) -> None:
         self._starting.cancel()
         self._acceptor.close()
-        self._socket.close()
+        if not self._acceptor.owns_socket:
+            self._socket.close()
 
 
 class LoopbackServiceNetwork(PodNetwork):

@@ -176,6 +176,10 @@ class TcpAcceptor:
         self._tasks = tasks
         self._server: asyncio.Server | None = None
 
+    @property
+    def owns_socket(self) -> bool:
+        return self._server is not None
+
     async def listen(self, listening: socket.socket, address: Address) -> None:
         """Binds the socket and starts accepting connections. Raises OSError."""
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -189,8 +193,16 @@ class TcpAcceptor:
         await self._server.start_serving()
 
     def close(self) -> None:
-        if self._server is not None:
-            self._server.close()
+        if self._server is None:
+            return
+        # Windows' default loop leaks a connection if the server closes between its arrival and its callback.
+        loop = self._server.get_loop()
+        accepts = getattr(loop, "_accept_futures", {})
+        for each in self._server.sockets if accepts else ():
+            if (accept := accepts.get(each.fileno())) is not None and accept.done():
+                loop.call_soon(self.close)
+                return
+        self._server.close()
 
     def _accept(self, client: _Side) -> None:
         # There is no address if the client has reset the connection already, as port scanners do.
