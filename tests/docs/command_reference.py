@@ -62,4 +62,6 @@ def sections(command: click.Command, path: str) -> Iterator[str]:
 
 
 def page() -> str:
-    return "\n\n".join((HEAD.rstrip(), *sections(kube, "kube"))) + "\n"
+    whole = "\n\n".join((HEAD.rstrip(), *sections(kube, "kube"))) + "\n"
+    # On Windows, the help shows default paths with backslashes.
+    return re.sub(r"~\\\S+", lambda found: found[0].replace("\\", "/"), whole)

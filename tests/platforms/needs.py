@@ -26,8 +26,12 @@ proc = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has /proc"
 namespaces = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has namespaces")
 symlinks = pytest.mark.skipif(not _can_create_symlinks(), reason="this user may not create symlinks")
 unix_sockets = pytest.mark.skipif(not hasattr(socket, "AF_UNIX"), reason="this Python has no Unix sockets")
+_IS_WINE = sys.platform == "win32" and "WINEPREFIX" in os.environ
+large_grpc_reads = pytest.mark.skipif(
+    _IS_WINE, reason="on Wine's sockets, grpcio can stall on large responses of which it has read every byte"
+)
 large_gather_writes = pytest.mark.skipif(
-    sys.platform == "win32" and "WINEPREFIX" in os.environ,
+    _IS_WINE,
     reason="Wine's WSASend refuses as many buffers as grpcio passes",
 )
 byte_strings = _not_on_windows("arguments and file names that are not Unicode")

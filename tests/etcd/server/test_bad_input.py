@@ -250,6 +250,7 @@ async def test_too_many_streams_are_refused_or_wait(serving: Serving, caller: Ca
     assert sorted(response.header.revision for response in found) == list(range(2, 502))
 
 
+@needs.large_grpc_reads
 async def test_large_responses_share_a_connection_with_small_ones(serving: Serving) -> None:
     """16 MB on one stream that the client does not read yet do not delay other streams."""
     for start in range(16):
