@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from tests.cri.gate import require_user_namespaces
+from tests.platforms import late_grpc_events
 from tests.store.waiting import open_descriptors
 
 pytest_plugins = ("tests.outcomes",)
@@ -91,3 +92,6 @@ def closes_what_it_opens(request: pytest.FixtureRequest) -> Iterator[None]:
 def _promotions() -> int:
     """The number of collections that have moved objects to the oldest generation."""
     return sum(generation["collections"] for generation in gc.get_stats()[1:])
+
+
+late_grpc_events.ignore_on_closed_loops()
