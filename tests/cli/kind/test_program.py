@@ -224,7 +224,10 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
     )
 
     def get(port: int) -> bytes:
-        with socket.create_connection(("127.0.0.1", port), READY) as connection, suppress(ConnectionError):
+        with (
+            suppress(ConnectionResetError, BrokenPipeError),
+            socket.create_connection(("127.0.0.1", port), READY) as connection,
+        ):
             connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
             return b"".join(iter(lambda: connection.recv(4096), b""))
         return b""
