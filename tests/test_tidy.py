@@ -4,15 +4,21 @@ import ast
 import re
 import subprocess
 import sys
+import unicodedata
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import cache
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 import pytest
 
 ROOT = Path(__file__).parents[1]
 HERE = "tests/test_tidy.py"  # which names what it forbids
 FOLDERS = ("kube", "tests", "benchmarks", "scripts", "docs", "examples", ".ci")
+ROOT_NAMES = {*FOLDERS, ".github", ".gitattributes", ".gitignore", ".importlinter", "LICENSE", "NOTICE"}
+ROOT_NAMES |= {"ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md"}
+ROOT_NAMES |= {"Makefile", "constraints.txt", "mkdocs.yml", "pyproject.toml"}
 TEXT = {"", ".py", ".md", ".toml", ".txt", ".yaml", ".yml"}
 TEXT |= {".go", ".mod", ".java", ".xml", ".rs", ".lock", ".ts"}  # the examples in other languages
 OUTPUT = {"__pycache__", "results", "target", "node_modules", "dist"}
@@ -91,6 +97,41 @@ def test_nothing_is_left_in_the_tree_that_is(pattern: str) -> None:
 )
 def test_the_patterns_find_what_they_are_for(pattern: str, line: str) -> None:
     assert re.search(FORBIDDEN[pattern], line)
+
+
+def list_tracked_paths() -> list[str]:
+    """Without Git, as in a source archive, these are the files of the project's folders and of the root."""
+    with suppress(OSError, subprocess.CalledProcessError):
+        if output := subprocess.run(
+            ["git", "ls-files", "-z"], capture_output=True, check=True, cwd=ROOT
+        ).stdout:
+            return output.decode().split("\0")[:-1]
+    files = [*ROOT.glob("[!.]*"), *(path for folder in FOLDERS for path in (ROOT / folder).rglob("*"))]
+    names = [path.relative_to(ROOT) for path in files if path.is_file() and path.name != "PKG-INFO"]
+    return [name.as_posix() for name in names if OUTPUT.isdisjoint(name.parts)]
+
+
+def find_unportable_paths(paths: list[str]) -> list[str]:
+    invalid = r'[<>:"|?*\\\x00-\x1f]|[. ](/|$)|(^|/)(con|prn|aux|nul|com\d|lpt\d)([./]|$)'
+    names = {str(each) for path in map(PurePosixPath, paths) for each in (path, *path.parents[:-1])}
+    folded = {name: unicodedata.normalize("NFD", name).casefold() for name in names}
+    counts = Counter(folded.values())
+    return sorted(name for name in names if re.search(invalid, folded[name]) or counts[folded[name]] > 1)
+
+
+def test_every_tracked_path_is_valid_on_windows_and_macos() -> None:
+    assert find_unportable_paths(list_tracked_paths()) == []
+
+
+@pytest.mark.parametrize(
+    "paths", [["C:\\a"], ["a/Aux.py"], ["a./b"], ["a/b", "A/c"], ["\u00e9", "e\u0301"]], ids=ascii
+)
+def test_unportable_paths_are_recognized(paths: list[str]) -> None:
+    assert find_unportable_paths(paths)
+
+
+def test_the_root_holds_only_known_names() -> None:
+    assert {path.partition("/")[0] for path in list_tracked_paths()} - ROOT_NAMES == set()
 
 
 def test_lock_files_name_no_mirror() -> None:
