@@ -14,7 +14,7 @@ from contextvars import copy_context
 from functools import partial
 from importlib import import_module
 from typing import Final, TypeVar, TypeVarTuple
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS, checkpoint
 from kube.base.concurrency.cost import (
@@ -67,6 +67,21 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         return await run_in_thread(partial(elsewhere.run, check, *values))
 
 
+class _GilHandoff:
+    """The timer that all of a loop's `wait_for_thread` calls share."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.waiters = 0
+        self.timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, self._release_gil, loop)
+
+    def _release_gil(self, loop: asyncio.AbstractEventLoop) -> None:
+        time.sleep(_GIL_HANDOFF_SECONDS)
+        self.timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, self._release_gil, loop)
+
+
+_GIL_HANDOFFS: Final[WeakValueDictionary[asyncio.AbstractEventLoop, _GilHandoff]] = WeakValueDictionary()
+
+
 async def wait_for_thread(result: asyncio.Future[T]) -> T:
     """Awaits a thread's result, and regularly releases the GIL for long enough that the thread can take it.
 
@@ -74,18 +89,16 @@ async def wait_for_thread(result: asyncio.Future[T]) -> T:
     also restarts the thread's switch interval, so it could starve for seconds.
     """
     loop = result.get_loop()
-    timer: asyncio.TimerHandle
-
-    def hand_off() -> None:
-        nonlocal timer
-        time.sleep(_GIL_HANDOFF_SECONDS)
-        timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, hand_off)
-
-    timer = loop.call_later(_GIL_HANDOFF_INTERVAL_SECONDS, hand_off)
+    handoff = _GIL_HANDOFFS.get(loop)
+    if handoff is None or not handoff.waiters:
+        handoff = _GIL_HANDOFFS[loop] = _GilHandoff(loop)
+    handoff.waiters += 1
     try:
         return await result
     finally:
-        timer.cancel()
+        handoff.waiters -= 1
+        if not handoff.waiters:
+            handoff.timer.cancel()
 
 
 async def run_in_thread(work: Callable[[], T]) -> T:

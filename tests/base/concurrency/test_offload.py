@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from typing import Any
 
 import pytest
@@ -14,7 +15,7 @@ from kube.base.concurrency.cost import (
     remaining_work_budget,
     sort_in_chunks,
 )
-from kube.base.concurrency.offload import offload
+from kube.base.concurrency.offload import offload, wait_for_thread
 from kube.simulation.loop import run
 
 
@@ -101,3 +102,26 @@ async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.Monkey
     await offload(check)
     assert len(threads) == 3
     assert threads[0] == threads[2] == threading.get_ident() != threads[1]
+
+
+def test_a_loop_releases_the_gil_at_one_rate_until_its_last_waiter_leaves(monkeypatch):
+    async def count_sleeps():
+        sleeps = []
+        with monkeypatch.context() as patch:
+            patch.setattr(time, "sleep", sleeps.append)
+            await asyncio.sleep(0.1)
+        return len(sleeps)
+
+    async def main():
+        for _ in range(2):
+            last, *others = [asyncio.Future[None]() for _ in range(200)]
+            waiting = asyncio.gather(*map(wait_for_thread, [*others, last]), return_exceptions=True)
+            assert 49 <= await count_sleeps() <= 51
+            for each in others:
+                each.set_result(None)
+            assert 49 <= await count_sleeps() <= 51
+            last.set_exception(OSError())
+            await waiting
+            assert await count_sleeps() == 0
+
+    run(main())
