@@ -1,5 +1,6 @@
 """What a runtime provides to a coroutine that runs as a container. ``kube.PodProgram`` is its public form."""
 
+import os
 import posixpath
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from pathlib import Path
@@ -46,17 +47,41 @@ class ContainerContext(Struct, frozen=True, kw_only=True):
     """The functions that the runtime calls after the container has exited."""
 
 
-def resolve_mounted_path(container: ContainerConfig, path: str) -> Path:
-    """Returns the host path of a path in the container. The innermost mount wins. Raises KeyError."""
-    # A path from an environment variable has been rewritten already.
-    if any(Path(path).is_relative_to(mount.host_path) for mount in container.mounts):
-        return Path(path)
-    wanted = "/" + posixpath.normpath(
-        posixpath.join("/", container.working_dir, Path(path).as_posix())
-    ).lstrip("/")
-    for mount in sorted(container.mounts, key=lambda each: len(each.container_path), reverse=True):
-        if f"{wanted}/".startswith(f"{mount.container_path.rstrip('/')}/"):
-            return Path(mount.host_path, wanted.removeprefix(mount.container_path).lstrip("/"))
-    raise KeyError(
-        f"{path} is in no volume of the container {container.name}: mount an emptyDir or a PVC there"
-    )
+class MountedPaths:
+    """Translates a container's paths to those of the host."""
+
+    def __init__(self, container: ContainerConfig) -> None:
+        self._container = container
+        # Resolve these now, because another container may later replace a subPath with a symlink.
+        self._roots = [os.path.realpath(mount.host_path) for mount in container.mounts]
+
+    def resolve(self, path: str) -> Path:
+        """Returns the host path. Raises KeyError unless it is in a volume, even after following symlinks."""
+        name = self._container.name
+        found = self._translate(Path(path))
+        if found is None:
+            raise KeyError(
+                f"{path} is in no volume of the container {name}: mount an emptyDir or a PVC there"
+            )
+        target = Path(os.path.realpath(found))
+        if not any(target.is_relative_to(root) for root in self._roots):
+            raise KeyError(f"{path} leads out of the volumes of the container {name}: check its symlinks")
+        return found
+
+    def _translate(self, path: Path) -> Path | None:
+        """The innermost mount wins."""
+        mounts = self._container.mounts
+        # A path from an environment variable has been rewritten already.
+        for mount in sorted(mounts, key=lambda each: len(each.host_path), reverse=True):
+            if path.is_relative_to(mount.host_path):
+                inner = path.relative_to(mount.host_path)
+                if ".." not in inner.parts:
+                    return path
+                path = mount.container_path / inner
+                break
+        absolute = posixpath.join("/", self._container.working_dir, path.as_posix())
+        wanted = "/" + posixpath.normpath(absolute).lstrip("/")
+        for mount in sorted(mounts, key=lambda each: len(each.container_path), reverse=True):
+            if f"{wanted}/".startswith(f"{mount.container_path.rstrip('/')}/"):
+                return Path(mount.host_path, wanted.removeprefix(mount.container_path).lstrip("/"))
+        return None

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from kube.base.logging import USER, get_logger
+from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.cri.programs.log import HostProgramContainerLog
 
 VOLUMES_DIR_NAME: Final = "persistent_volumes"
@@ -18,6 +19,8 @@ VOLUMES_DIR_NAME: Final = "persistent_volumes"
 node's directory, because node names can't contain an underscore.
 """
 _PODS_DIR_NAME: Final = "program_pods"
+_TEMPORARY_PREFIX: Final = "kube-pods-"
+_OWNER_FILE_NAME: Final = "owner"
 _TMPFS_DIR: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
 
@@ -46,8 +49,11 @@ class PodDirectories:
             return self._disk
 
     def _create_temporary(self, parent: Path | None) -> Path:
-        self.temporary.append(Path(mkdtemp(prefix="kube-pods-", dir=parent)))
-        return self.temporary[-1]
+        folder = Path(mkdtemp(prefix=_TEMPORARY_PREFIX, dir=parent))
+        self.temporary.append(folder)
+        (folder / _OWNER_FILE_NAME).write_text(unique_process_id())
+        _remove_abandoned_siblings(folder)
+        return folder
 
     def ensure_pod_dir(self, pod_uid: str) -> Path:
         folder = (self._disk if self.kept is None else self.kept / _PODS_DIR_NAME) / pod_uid
@@ -107,3 +113,12 @@ class PodDirectories:
     def close(self) -> None:
         for root in self.temporary:
             shutil.rmtree(root, ignore_errors=True)
+
+
+def _remove_abandoned_siblings(own: Path) -> None:
+    """Removes the temporary directories of this user's killed processes, because they hold Secrets."""
+    user = own.stat().st_uid
+    for folder in own.parent.glob(f"{_TEMPORARY_PREFIX}*"):
+        with suppress(OSError, ValueError):
+            if folder.lstat().st_uid == user and has_process_exited((folder / _OWNER_FILE_NAME).read_text()):
+                shutil.rmtree(folder)

@@ -11,14 +11,14 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from kube.base.clock import Clock, LoopClock, get_underlying_clock
+from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import AnyProcess, create_subprocess
 from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import launcher
-from kube.cri.programs.context import ContainerContext, PodProcessLaunchHooks, resolve_mounted_path
+from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE, PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.log import HostProgramContainerLog, copy_to_log
@@ -26,7 +26,7 @@ from kube.cri.programs.network import Address, PodNetwork
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
-from kube.cri.programs.watchdog import Watchdog
+from kube.cri.programs.watchdog import Watchdog, can_run_scripts
 
 _OUTPUT_DRAIN_TIMEOUT_SECONDS: Final = 1.0
 """The seconds to wait for remaining output after a program exits. The wait is limited because the program's
@@ -101,13 +101,12 @@ class HostProgramRunner:
         program = ContainerProcessOrTask(container, HostProgramContainerLog(self._clock.now), self._tasks)
         try:
             context = self._build_context(rule, sandbox, pod, program)
-            if not isinstance(get_underlying_clock(self._clock), LoopClock):
-                self._watchdog.watch_directories(self.directories.temporary)
             if rule.run is not None:
                 program.virtual_process = self.network.create_process(pod, container.name)
                 work = self._run_coroutine(rule.run, context, program)
             else:
                 assert context.launch is not None
+                self._watchdog.watch_directories(self.directories.temporary)
                 process = await _spawn(context.launch.command(rule.argv), context.environment)
                 program.pid = process.pid
                 self._watchdog.watch_process(process.pid)
@@ -138,7 +137,7 @@ class HostProgramRunner:
                 raise RuntimeServiceError(f'the program "{words[0]}" is not found on the host')
             _check_batch_arguments(found, words[len(own) :])
             account = _find_service_account_dir(container)
-            if account is not None and sys.platform == "linux":
+            if account is not None and sys.platform == "linux" and can_run_scripts():
                 empty = self.directories.ensure_pod_dir(pod.uid) / f"{container.name}.run"
                 empty.mkdir(exist_ok=True)
                 words = [sys.executable, "-I", "-S", launcher.__file__, str(empty), account, *words]
@@ -153,7 +152,7 @@ class HostProgramRunner:
             host=self.network.host,
             port=host_port,
             address=partial(self.network.resolve_address, pod),
-            path=partial(resolve_mounted_path, container),
+            path=MountedPaths(container).resolve,
             write_log=program.log.write_lines,
             is_killed=lambda: program.is_killed,
             pod=pod.spec,

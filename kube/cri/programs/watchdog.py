@@ -11,6 +11,11 @@ from pathlib import Path
 from kube.cri.programs import guard
 
 
+def can_run_scripts() -> bool:
+    """Returns False in a packaged application, where ``sys.executable`` would start the application again."""
+    return not getattr(sys, "frozen", False)
+
+
 class Watchdog:
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
@@ -18,6 +23,8 @@ class Watchdog:
 
     def watch_directories(self, directories: Iterable[Path]) -> None:
         """Starts the script unless it is running. Raises OSError."""
+        if not can_run_scripts():
+            return
         # On Windows, asyncio's selector loop can't start processes.
         self._process = self._process or subprocess.Popen(  # noqa: S603  # the script is part of this package
             (sys.executable, "-I", "-S", guard.__file__),

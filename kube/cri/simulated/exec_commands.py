@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.base.clock import Clock
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError
-from kube.cri.programs.context import resolve_mounted_path
+from kube.cri.programs.context import MountedPaths
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, CommandEffects, simulate_command
 
 _FILE_TEST_PATTERN: Final = re.compile(
@@ -41,6 +41,13 @@ async def interpret_command(
         await clock.sleep(parsed.run_time)
         output = "".join(f"{line}\n" for _, line in parsed.output)
         return ExecSyncResponse(stdout=output.encode(), exit_code=parsed.exit_code)
-    if parsed is not None and not resolve_mounted_path(container, parsed).exists():
+    if parsed is not None and not _has_file(container, parsed):
         return ExecSyncResponse(stderr=f"{parsed}: No such file or directory".encode(), exit_code=1)
     return ExecSyncResponse()
+
+
+def _has_file(container: ContainerConfig, path: str) -> bool:
+    try:
+        return MountedPaths(container).resolve(path).exists()
+    except KeyError:
+        return False
