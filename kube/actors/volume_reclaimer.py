@@ -23,10 +23,12 @@ class VolumeReclaimer(Actor[Any]):
     # PersistentVolume events wait here while a volume's data is being deleted.
     mailbox = MailboxSpec(capacity=64)
 
-    def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:
+    def __init__(
+        self, transport: Transport, volumes: ProvisionedVolumes, *, reports_orphans: bool = True
+    ) -> None:
         self._client = TypedClient(transport)
         self._volumes = volumes
-        self._listed: set[str] | None = set()
+        self._listed: set[str] | None = set() if reports_orphans else None
         """The directory names of the PersistentVolumes that exist at startup. Set to None once the informer
         has listed them all.
         """

@@ -11,6 +11,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
+from kube.apiserver.backend.interface import Backend
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.coordination.stored_ca import (
     KEYS,
@@ -74,7 +75,7 @@ class ClusterApiServer:
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
-        self._make_client: Callable[[UserInfo, str], Client] | None = None
+        self._make_client: Callable[[UserInfo, str, Backend], Client] | None = None
         self._server: ApiServer | None = None
 
     async def start(
@@ -135,7 +136,9 @@ class ClusterApiServer:
             return self._server
 
         await system.components.start(create_server, name="api-server")
-        self._make_client = partial(self._new_client, system, find_kubelet, documents)
+        self._make_client = partial(
+            self._new_client, system=system, find_kubelet=find_kubelet, documents=documents
+        )
 
     async def _resolve_feature_gates(self, store: Store) -> EnabledFeatureGates:
         """Raises ConfigurationError."""
@@ -162,17 +165,17 @@ class ClusterApiServer:
 
     def _new_client(
         self,
+        user: UserInfo,
+        namespace: str,
+        backend: Backend,
+        *,
         system: ActorSystem,
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
-        user: UserInfo,
-        namespace: str,
     ) -> "Client":
         from kube.sdk.client import Client  # noqa: PLC0415  # lazy import: the cluster's own components don't use it
 
-        transport: Transport = CopyingTransport(
-            LocalTransport(self.loopback.build_external_client_backend(), user), system.backpressure
-        )
+        transport: Transport = CopyingTransport(LocalTransport(backend, user), system.backpressure)
         if (tracer := system.causes.tracer) is not None:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
 
@@ -181,20 +184,22 @@ class ClusterApiServer:
             transport,
             resources=self.loopback.resources,
             namespace=namespace,
-            streams=lambda: self._create_pod_streams(find_kubelet, user),
+            streams=lambda: self._create_pod_streams(find_kubelet, user, backend),
             clock=system.clock,
             documents={**documents, "/version": version_document(self.features)},
             webhooks=InProcessWebhooks(self.loopback.webhook_handlers),
         )
 
-    def _create_pod_streams(self, find_kubelet: FindKubelet, user: UserInfo) -> "LocalPodStreams":
+    def _create_pod_streams(
+        self, find_kubelet: FindKubelet, user: UserInfo, backend: Backend
+    ) -> "LocalPodStreams":
         from kube.apiserver.endpoints.pods.in_process import LocalPodStreams  # noqa: PLC0415  # lazy import: not needed at startup
 
         instance = self.loopback.instance
         if instance is None:
             raise RuntimeError("the cluster is not running")
         return LocalPodStreams(
-            self.loopback.build_external_client_backend(),
+            backend,
             user,
             find_kubelet,
             lambda: instance.outgoing.kubelets,
@@ -260,11 +265,11 @@ class ClusterApiServer:
             self._client = self.create_client(ADMIN, "default")
         return self._client
 
-    def create_client(self, user: UserInfo, namespace: str) -> "Client":
+    def create_client(self, user: UserInfo, namespace: str, backend: Backend | None = None) -> "Client":
         """Returns a new in-process client, which the caller must close."""
         if self._make_client is None:
             raise RuntimeError("the cluster is not running")
-        return self._make_client(user, namespace)
+        return self._make_client(user, namespace, backend or self.loopback.build_external_client_backend())
 
     @property
     def reader(self) -> TypedClient:

@@ -163,7 +163,7 @@ class Cluster:
 
     async def _apply_manifests(self) -> None:
         config = self.config
-        if config.data_dir is None and config.store is None:
+        if not config.has_lasting_store:
             await self.client.apply(config.manifests)
         else:
             await manifests.apply_changed_manifests(self.client, self.store, config.manifests, self._steps)
@@ -188,7 +188,7 @@ class Cluster:
             *controller_modules(name for name in self._controllers if name not in ACTIVATION),
             *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
-            *(("kube.cluster.restart",) if config.data_dir is not None or config.store is not None else ()),
+            *(("kube.cluster.restart", "kube.cluster.volume_files") if config.has_lasting_store else ()),
         )
         store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
@@ -252,6 +252,7 @@ class Cluster:
             nodes=self.nodes,
             api=self._api,
             transport=self.component_transport,
+            store=store,
         )
         self._components = ClusterComponents(
             self.config,
@@ -269,12 +270,16 @@ class Cluster:
         autoscaled = await machines.find_autoscaled_nodes()
         if steps.has_data and original is None and self._stored_nodes is not None:
             steps.begin_startup_step("the statuses of the previous run were")
+            if registration.is_alone:  # otherwise, another process may have the files
+                await steps.wait_until_done_or_blocked(machines.check_volume_files())
             cleanup = restart.RestartCleanup(
                 self.reader, self._controllers, system.clock.now(), steps.report_progress
             )
             starting = {each.node_name for each in (*configs, *autoscaled)}
             await steps.wait_until_done_or_blocked(cleanup.run(registration, self._stored_nodes, starting))
-            steps.begin_startup_step("the controllers were", is_leader_election_request)
+        steps.begin_startup_step("the record of the programs was")
+        await steps.wait_until_done_or_blocked(machines.record_programs())
+        steps.begin_startup_step("the controllers were", is_leader_election_request)
         machines.launch_autoscaled_nodes(autoscaled)
         if self._controllers:
             await steps.wait_until_done_or_blocked(self.start_component(CONTROLLER_MANAGER_NAME))
@@ -289,7 +294,7 @@ class Cluster:
         await wait_until_usable(steps, system, self.reader, self._controllers, started)
 
     async def _load_added_nodes(self, registration: Registration) -> list[KubeletConfig]:
-        if self.config.data_dir is None and self.config.store is None:
+        if not self.config.has_lasting_store:
             return []
         self._stored_nodes = stored_nodes.StoredNodes(self.store, registration)
         added = await self._stored_nodes.load_added()

@@ -463,6 +463,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return self.store is not None or self.etcd_listen is not None
 
     @property
+    def has_lasting_store(self) -> bool:
+        """Whether the store outlives this cluster."""
+        return self.data_dir is not None or self.store is not None
+
+    @property
     def may_have_existing_data(self) -> bool:
         """Whether the store may have the data of an earlier cluster."""
         return self.is_store_shared or self.data_dir is not None or self.snapshot is not None

@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -14,7 +14,8 @@ from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.core_v1 import Node, PersistentVolume, Pod
+from kube.api.types.node_v1 import RuntimeClass
 from kube.apimachinery.errors import ApiError, is_too_many_requests
 from kube.apiserver.authentication.interface import (
     NODE_REGISTRAR,
@@ -24,6 +25,7 @@ from kube.apiserver.authentication.interface import (
 )
 from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
+from kube.base.logging import USER, get_logger
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
@@ -34,6 +36,7 @@ from kube.cluster.registration import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
+from kube.kubelet.node.program_records import ProgramRecords
 from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.store.errors import StoreError
@@ -48,6 +51,7 @@ if TYPE_CHECKING:
     from kube.cluster.programs import ClusterPrograms
 
 T = TypeVar("T", bound=HasMetadata)
+_RECORD_RETRY_SECONDS: Final = 1.0
 TransportFactory = Callable[[str, UserInfo], Transport]
 """A function that takes a component's name and user and returns its transport."""
 
@@ -67,6 +71,7 @@ class ClusterNodes:
         nodes: dict[str, KubeletNode],
         api: ClusterApiServer,
         transport: TransportFactory,
+        store: Store,
     ) -> None:
         """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
         self.configs = configs
@@ -77,6 +82,7 @@ class ClusterNodes:
         self._access = api.get_url_and_ca
         self._transport = transport
         self._api = api
+        self._store = store
         self._programs: ClusterPrograms | None = None
         self._containers: ContainerNodeFactory | None = None
         self._failures: NodeFailureInjector | None = None
@@ -90,6 +96,9 @@ class ClusterNodes:
         self._rng = rng.fork("failures") if seed is None else SeededRandom(seed)
         client = TypedClient(self._loopback.admin_transport(KUBELET))
         broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"), metrics=system.metrics)
+        self._records = ProgramRecords(config.image_rules, are_required=config.require_programs)
+        # A snapshot's copy may simulate any pod, because the original still does the work.
+        obeys_records = config.may_have_existing_data and config.snapshot is None
         self.shared = SimulatedNodes(
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,
@@ -99,6 +108,7 @@ class ClusterNodes:
             simulation=self._config.script,
             open_volumes=self.programs.open_volumes if config.programs else None,
             require_programs=config.require_programs,
+            program_records=self._records if obeys_records else None,
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
@@ -110,12 +120,38 @@ class ClusterNodes:
         if self._programs is None:
             from kube.cluster.programs import ClusterPrograms  # noqa: PLC0415  # lazy import: most clusters run no host programs
 
-            self._programs = ClusterPrograms(self._config, self._system, self._api, self._nodes)
+            self._programs = ClusterPrograms(self._config, self._system, self._api, self._nodes, self._store)
         return self._programs
 
     async def recover_program_files(self) -> None:
         if self._config.programs and self._config.nodes_dir is not None:
             self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
+
+    async def check_volume_files(self) -> None:
+        from kube.cluster.volume_files import check_volume_files  # noqa: PLC0415  # lazy import: only restarts need it
+
+        volumes = await self._list_with_retry(PersistentVolume)
+        pods = await self._list_with_retry(Pod) if volumes else ()
+        await check_volume_files(self._config, self._store, volumes, pods)
+
+    async def record_programs(self) -> None:
+        """Stores which images have programs, if the nodes of another process could ever see this cluster."""
+        config = self._config
+        if self.shared.program_records is None and not (config.programs and self._api.url):
+            return None
+        stored = await self._list_with_retry(RuntimeClass)
+        foreign = self._records.select_foreign(stored)
+        if foreign and self.shared.program_records is not None:
+            get_logger(USER).warning(
+                "this cluster has run with other programs. A pod whose program is missing waits, and its status says what to do",
+                images=" ".join(sorted(foreign.values())),
+            )
+        elif not config.is_store_shared:
+            self.shared.program_records = None  # no record can appear, so spare each container a request
+        while True:
+            with suppress(ApiError):  # the start reports a policy or a webhook that blocks this
+                return await self._records.create_missing(self._api.reader, stored)
+            await self._system.clock.sleep(_RECORD_RETRY_SECONDS)
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":
         from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # lazy import: few clusters have an autoscaler

@@ -6,20 +6,19 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from msgspec.structs import replace
-
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.service_listeners import LoopbackServiceNetwork
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
-from kube.apiserver.authentication.interface import NODE_NAME, service_account_user
-from kube.apiserver.authentication.service_account_tokens import POD_NAME, POD_UID
+from kube.apiserver.authentication.interface import service_account_user
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
+from kube.cluster.pod_backend import PodBackend
+from kube.cluster.volume_files import record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.launcher import ACCOUNT_PATH
@@ -28,6 +27,7 @@ from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.volumes.host_programs import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import PodProgram, connect_over_https
+from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.cri.node_runtime import NodeRuntime
@@ -41,7 +41,9 @@ class ClusterPrograms:
         system: ActorSystem,
         api: ClusterApiServer,
         nodes: Mapping[str, KubeletNode],
+        store: Store,
     ) -> None:
+        self._store = store
         self._config = config
         self._system = system
         self._api = api
@@ -73,27 +75,17 @@ class ClusterPrograms:
         self.runner.directories.recover({pod.metadata.uid for pod in pods})
         if (nodes_dir / VOLUMES_DIR_NAME).is_dir():
             self.open_volumes()
-        elif any(map(self._has_used_a_claim, pods)):
-            get_logger(USER).warning(
-                "the files of PersistentVolumes are missing, so pods get empty volumes. "
-                "Restore this directory, unless you have just upgraded from a release before 0.7.0, which had none",
-                directory=str(nodes_dir / VOLUMES_DIR_NAME),
-            )
-
-    def _has_used_a_claim(self, pod: Pod) -> bool:
-        claims = {each.name for each in pod.spec.volumes if each.persistent_volume_claim}
-        started = {each.name for each in pod.status.container_statuses if each.container_id}
-        return any(
-            each.name in started and self.runner.has_rule(each.image)
-            for each in pod.spec.containers
-            if any(mount.name in claims for mount in each.volume_mounts)
-        )
 
     def open_volumes(self) -> ProvisionedVolumes:
         """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError."""
         if self._volumes is None:
-            self._volumes = open_provisioned_volumes(self.runner.directories)
-            reclaimer = partial(VolumeReclaimer, self._api.reader.transport, self._volumes)
+            self._volumes = open_provisioned_volumes(
+                self.runner.directories,
+                partial(record_volume_use, self._store) if self._config.has_lasting_store else None,
+            )
+            reclaimer = partial(
+                VolumeReclaimer, self._api.reader.transport, self._volumes, reports_orphans=False
+            )
             self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
             if self._config.store is not None and self._config.data_dir is None:
                 get_logger(USER).warning(
@@ -106,14 +98,13 @@ class ClusterPrograms:
         if pod is None:
             return connect_over_https(context)
         try:
-            context.path(f"{ACCOUNT_PATH}/token")
+            token_file = context.path(f"{ACCOUNT_PATH}/token")
         except KeyError:
             raise KubeconfigError(
                 f"the pod {context.name} has no service account token: set automountServiceAccountToken to true"
             ) from None
         user = service_account_user(context.namespace, pod.spec.service_account_name)
-        extra = {POD_NAME: (context.name,), POD_UID: (pod.metadata.uid,), NODE_NAME: (pod.spec.node_name,)}
-        return self._api.create_client(replace(user, extra=extra), context.namespace)
+        return self._api.create_client(user, context.namespace, PodBackend(self._api.loopback, token_file))
 
 
 def _list_real_node_runtimes(nodes: Mapping[str, KubeletNode]) -> list["NodeRuntime"]:

@@ -26,6 +26,7 @@ from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
+from kube.kubelet.node.program_records import ProgramRecords
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import (
     NodeState,
@@ -67,6 +68,7 @@ class SimulatedNodes:
         simulation: "ClusterScript | None" = None,
         open_volumes: "Callable[[], ProvisionedVolumes] | None" = None,
         require_programs: bool = False,
+        program_records: ProgramRecords | None = None,
     ) -> None:
         """``programs`` runs host programs for pods with matching images. ``simulation`` defines how pods and
         images behave. ``open_volumes`` returns the programs' PersistentVolumes.
@@ -80,6 +82,7 @@ class SimulatedNodes:
         self.programs = programs
         self.open_volumes = open_volumes
         self.require_programs = require_programs
+        self.program_records = program_records
         self.broadcaster = broadcaster
         self.chance = rng
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
@@ -175,6 +178,11 @@ class KubeletNode(ABC):
 
             runtime = wrap_cri_service_with_tracing(runtime, "RuntimeService", tracer)
             images = wrap_cri_service_with_tracing(images, "ImageService", tracer)
+        explain = None
+        if (records := nodes.program_records) is not None:
+            explain = partial(
+                records.explain_missing_program, client, is_simulated=isinstance(self, SimulatedNode)
+            )
         return NodeState(
             self.config,
             runtime,
@@ -187,6 +195,7 @@ class KubeletNode(ABC):
             simulation=scripts,
             declared=declared,
             attacher=nodes.attacher,
+            explain_missing_program=explain,
             first_range=first_range,
         )
 

@@ -21,6 +21,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
 from kube.kubelet.config import KubeletConfig
+from kube.kubelet.node.program_records import ProgramRecords
 from kube.sdk.programs.program import PodProgram
 
 
@@ -60,7 +61,9 @@ async def start_node(
             rules, system.clock, lambda: (connection.server, connection.ca), PodProgram
         )
         stack.push_async_callback(programs.aclose)
-    shared = SimulatedNodes(client, broadcaster, rng.fork("nodes"), programs)
+    shared = SimulatedNodes(
+        client, broadcaster, rng.fork("nodes"), programs, program_records=ProgramRecords(rules)
+    )
     if config.runtime in ("", SIMULATED):
         node: KubeletNode = shared.create_node(config)
     else:

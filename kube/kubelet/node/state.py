@@ -1,7 +1,7 @@
 """The state shared by a node's pods: the runtime, the clock, the event recorder and resource accounting."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, Protocol
 
 from msgspec import Struct
@@ -67,6 +67,7 @@ class NodeState:
         simulation: SimulationAnnotationProvider | None = None,
         declared: SimulatedUsageSource | None = None,
         attacher: VolumeAttacher | None = None,
+        explain_missing_program: Callable[[str], Awaitable[str]] | None = None,
         first_range: str = "",
     ) -> None:
         self.config = config
@@ -80,6 +81,8 @@ class NodeState:
         self.registrar = registrar
         """The client that registers the Node. Unlike the kubelet's client, it may set restricted labels."""
         self.declared = declared
+        self.explain_missing_program = explain_missing_program
+        """Returns why this node must not start an image, or an empty string."""
         self.attacher = attacher
         """Without an attacher, pods start without waiting for their volumes to be attached."""
         self.first_range = first_range

@@ -32,6 +32,7 @@ from kube.kubelet.pods.prerequisites import check_env_references
 RETRY_SECONDS: Final = 10.0
 """The delay before a failed runtime operation is retried (upstream's backOffPeriod)."""
 CREATE_CONTAINER_CONFIG_ERROR: Final = "CreateContainerConfigError"
+MISSING_PROGRAM: Final = "MissingProgram"
 
 
 class ContainerStarter:
@@ -89,6 +90,10 @@ class ContainerStarter:
         container = start.container
         reference = events.pod_reference(pod, events.container_field_path(pod.spec, container.name))
         if self._is_backing_off(pod, start, reference):
+            return False
+        explain = self._node.explain_missing_program
+        if explain is not None and (fault := await explain(container.image)):
+            self._report_start_failure(container, reference, MISSING_PROGRAM, fault)
             return False
         image = await self._ensure_images(pod, container, reference, background)
         if image is None:

@@ -72,8 +72,10 @@ def write_files(
 
 def make_directories(base: Path, path: str) -> None:
     """Creates each directory of a relative path with a mode that lets all users enter it, regardless of the
-    umask. Raises OSError.
+    umask. Raises OSError, or ValueError if the path leads out of ``base``, as backslashes can on Windows.
     """
+    if ".." in Path(path).parts or Path(path).anchor:
+        raise ValueError(f"invalid path: must stay inside of the volume: {path}")
     for name in Path(path).parts:
         base /= name
         if not base.is_dir():

@@ -1,9 +1,9 @@
 """The volumes of containers whose programs run on the host, and so can't use mounts."""
 
+import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
-from hashlib import sha256
 from pathlib import Path
 
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
@@ -16,7 +16,12 @@ from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, VolumeManager
 from kube.kubelet.volumes.plugins.claim import get_claim_name
 from kube.kubelet.volumes.plugins.interface import MountSource
-from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
+from kube.kubelet.volumes.provisioned import (
+    ProvisionedVolumes,
+    program_directory_name,
+    provisioned_directory_name,
+)
+from kube.kubelet.volumes.sub_paths import sub_path_error
 
 
 class HostProgramVolumeManager(VolumeManager):
@@ -40,32 +45,36 @@ class HostProgramVolumeManager(VolumeManager):
         self, volume: Volume, facts: PodRuntimeInfo, folder: Path
     ) -> MountSource | None:
         if claim := get_claim_name(facts.pod, volume):
-            return MountSource(await self._ensure_claim_directory(facts.pod, claim))
+            return MountSource(
+                await self._ensure_claim_directory(
+                    facts.pod, claim, is_ephemeral=volume.ephemeral is not None
+                )
+            )
         if volume.empty_dir is None:
             return None
         folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
         return MountSource(folder)
 
-    async def _ensure_claim_directory(self, pod: Pod, claim_name: str) -> Path:
+    async def _ensure_claim_directory(self, pod: Pod, claim_name: str, *, is_ephemeral: bool) -> Path:
         claim = await self._client.get(PersistentVolumeClaim, claim_name, namespace=pod.metadata.namespace)
+        owners = [each.uid for each in claim.metadata.owner_references if each.controller]
+        if is_ephemeral and pod.metadata.uid not in owners:
+            raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} was not created for this pod")
         if not claim.spec.volume_name:
             raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
         volume = await self._client.get(PersistentVolume, claim.spec.volume_name)
         if volume.spec.claim_ref is None or volume.spec.claim_ref.uid != claim.metadata.uid:
             raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
-        name = provisioned_directory_name(volume)
-        if not name:
+        if not provisioned_directory_name(volume):
             self.substituted.setdefault(pod.metadata.uid, set()).add(volume.metadata.name)
-            source = volume.spec.host_path or volume.spec.local
-            identity = volume.metadata.uid if source is None else source.path
-            name = f"static-{sha256(identity.encode()).hexdigest()[:32]}"
-        return self._open_volumes().ensure_directory(name)
+        return await self._open_volumes().use_directory(program_directory_name(volume))
 
     async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:
         assert source.path is not None
-        path = source.path / part
-        if not path.exists():
-            path.mkdir(parents=True)
+        try:
+            path = _ensure_sub_path(source.path, part)
+        except (OSError, ValueError):
+            raise sub_path_error(place) from None
         if not source.read_only:
             return path
         # A subPath gets no updates of a ConfigMap or Secret. The copy stays on the volume's file system.
@@ -73,13 +82,16 @@ class HostProgramVolumeManager(VolumeManager):
         shutil.rmtree(copy.parent, ignore_errors=True)
         copy.parent.mkdir(parents=True, exist_ok=True)
         if path.is_dir():
-            shutil.copytree(path, copy)
+            shutil.copytree(path, copy, symlinks=True)
         else:
             shutil.copy(path, copy)
         return copy
 
     async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
-        with (volume / part).open("rb") as file:
+        path = volume / part
+        if not _is_inside(volume, path) or not path.is_file():
+            raise ValueError("the volume has no such file")
+        with path.open("rb") as file:
             return file.read(size)
 
     def _get_fs_group(self, _pod: Pod) -> None:
@@ -90,9 +102,25 @@ class HostProgramVolumeManager(VolumeManager):
         self.substituted.pop(uid, None)
 
 
-def open_provisioned_volumes(directories: PodDirectories) -> ProvisionedVolumes:
+def _is_inside(volume: Path, path: Path) -> bool:
+    return Path(os.path.realpath(path)).is_relative_to(os.path.realpath(volume))
+
+
+def _ensure_sub_path(volume: Path, part: str) -> Path:
+    """Returns the path without symlinks. Raises OSError, ValueError."""
+    path = volume / part
+    if not _is_inside(volume, path):
+        raise ValueError(f"{part} leads out of its volume")
+    if not path.exists():
+        path.mkdir(parents=True)
+    return path.resolve()
+
+
+def open_provisioned_volumes(
+    directories: PodDirectories, record_use: Callable[[str], Awaitable[None]] | None = None
+) -> ProvisionedVolumes:
     folder = directories.ensure_volumes_dir()
-    return ProvisionedVolumes(folder, _remove_directory, former=folder)
+    return ProvisionedVolumes(folder, _remove_directory, former=folder, record_use=record_use)
 
 
 async def _remove_directory(path: Path) -> None:

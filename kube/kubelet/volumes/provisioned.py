@@ -4,6 +4,7 @@ The data is in the cluster's directory. A PersistentVolume's hostPath only mimic
 """
 
 from collections.abc import Awaitable, Callable, Collection
+from hashlib import sha256
 from pathlib import Path, PurePosixPath
 
 from kube.api.helpers.volumes import LOCAL_PATH, PROVISIONED_BY, RELEASED
@@ -16,14 +17,20 @@ class ProvisionedVolumes:
     - ``folder``: their parent directory, which all nodes in the process share.
     - ``remove``: a function that deletes directories regardless of who owns their files. It raises
       RuntimeServiceError.
+    - ``record_use``: a function that gets the name of each directory that a program mounts.
     """
 
     def __init__(
-        self, folder: Path, remove: Callable[..., Awaitable[None]], former: Path = Path(LOCAL_PATH)
+        self,
+        folder: Path,
+        remove: Callable[..., Awaitable[None]],
+        former: Path = Path(LOCAL_PATH),
+        record_use: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self.folder = folder
         self._remove = remove
         self._former = former
+        self._record_use = record_use
 
     def find_legacy_directory(self, name: str) -> Path | None:
         """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
@@ -48,6 +55,13 @@ class ProvisionedVolumes:
             path.chmod(0o777)  # make it world-writable, regardless of the umask
         return path
 
+    async def use_directory(self, name: str) -> Path:
+        """Like ``ensure_directory``, but also records that the volume has files."""
+        path = self.ensure_directory(name)
+        if self._record_use is not None:
+            await self._record_use(name)
+        return path
+
     async def reclaim(self, deleted: PersistentVolume) -> None:
         """Removes a deleted volume's data if it was released and its reclaim policy is Delete. Raises
         RuntimeServiceError.
@@ -69,4 +83,13 @@ def provisioned_directory_name(volume: PersistentVolume) -> str:
     """
     source = volume.spec.host_path
     path = PurePosixPath("" if source is None else source.path)
+    if "\\" in path.name:  # on Windows, this could lead out of the directory of volumes
+        return ""
     return path.name if str(path.parent) == LOCAL_PATH and path.name.startswith("pvc-") else ""
+
+
+def program_directory_name(volume: PersistentVolume) -> str:
+    """Returns the name of the directory that programs get for a volume of any type."""
+    source = volume.spec.host_path or volume.spec.local
+    identity = volume.metadata.uid if source is None else source.path
+    return provisioned_directory_name(volume) or f"static-{sha256(identity.encode()).hexdigest()[:32]}"

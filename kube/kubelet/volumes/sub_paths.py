@@ -83,11 +83,13 @@ async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) ->
     try:
         await run("sh", "-ec", _BIND_MOUNT_SCRIPT, "sh", str(volume), path, str(place))
     except RuntimeServiceError:
-        name, container = place.parts[-3:-1]
-        raise ValueError(
-            f'failed to prepare subPath for volumeMount "{name}" of container "{container}"'
-        ) from None
+        raise sub_path_error(place) from None
     return place
+
+
+def sub_path_error(place: Path) -> ValueError:
+    name, container = place.parts[-3:-1]
+    return ValueError(f'failed to prepare subPath for volumeMount "{name}" of container "{container}"')
 
 
 async def read_sub_path(volume: Path, path: str, size: int, run: Run) -> bytes:

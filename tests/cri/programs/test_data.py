@@ -108,3 +108,25 @@ async def test_a_restart_warns_if_the_files_of_claims_are_gone(tmp_path, caplog)
             await cluster.client.wait_for("pod/web")
         assert ("pods get empty volumes" in caplog.text) == is_warned
         shutil.rmtree(tmp_path / "nodes")
+
+
+async def test_a_start_without_programs_names_each_lost_volume_and_stray_directory(tmp_path, caplog):
+    simulated = build_pod(
+        image="other",
+        spec={"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "unused"}}]},
+        volumeMounts=MOUNTS,
+    )
+    manifests = [CLAIM, CLAIM.replace("name: data", "name: unused"), simulated]
+    async with Cluster(data_dir=tmp_path, programs={"web": count_runs}, manifests=manifests) as cluster:
+        await cluster.client.wait_for("pod/web")
+        _, folder = await run_counter(cluster, "a")
+        volume = (await cluster.client.get("pvc/data")).spec.volume_name
+    stray = folder.rename(folder.with_name("static-stray"))
+    async with Cluster(data_dir=tmp_path):
+        assert caplog.text.count("are missing") == 1
+        assert f"PersistentVolume {volume} are missing" in caplog.text
+        assert stray.name in caplog.text
+    stray.rename(folder)
+    caplog.clear()
+    async with Cluster(data_dir=tmp_path):
+        assert "PersistentVolume" not in caplog.text

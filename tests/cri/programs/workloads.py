@@ -30,6 +30,19 @@ def build_service(name="web", **spec):
     return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}
 
 
+async def wait_for_reason(client, reason, pod="web") -> str:
+    """Returns the message with which the pod's container waits."""
+
+    def has_reason(found):
+        return any(
+            each.state.waiting and each.state.waiting.reason == reason
+            for each in found.status.container_statuses
+        )
+
+    found = await client.wait_for("pod", pod, has_reason)
+    return str(found.status.container_statuses[0].state.waiting.message)
+
+
 async def idle(_: PodProgram) -> None:
     await asyncio.Event().wait()
 

@@ -1,0 +1,68 @@
+"""Compares the stored PersistentVolumes with their directories, which a backup of the store does not contain."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Final
+
+from kube.api.types.core_v1 import PersistentVolume, Pod
+from kube.base.logging import USER, get_logger
+from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cri.programs.directories import VOLUMES_DIR_NAME
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.kubelet.volumes.provisioned import program_directory_name
+from kube.store.errors import StoreError
+from kube.store.kv import Store, prefix_end
+
+_USED_PREFIX: Final = b"/kube-actors/used-volumes/"
+"""Has a key for each directory that was created. A volume that only simulated pods mount has no files to lose."""
+
+
+async def record_volume_use(store: Store, directory_name: str) -> None:
+    with suppress(StoreError):  # the next start finds the directory, and records it
+        await store.put(_USED_PREFIX + directory_name.encode(), b"")
+
+
+async def check_volume_files(
+    config: ClusterConfig, store: Store, volumes: Iterable[PersistentVolume], pods: Iterable[Pod]
+) -> None:
+    """Warns of each volume whose files are missing, and of files without a volume."""
+    folder = None if config.nodes_dir is None else config.nodes_dir / VOLUMES_DIR_NAME
+    present = set() if folder is None else {each.name for each in folder.glob("*-*")}
+    records = await store.range(_USED_PREFIX, prefix_end(_USED_PREFIX))
+    recorded = {each.key.removeprefix(_USED_PREFIX).decode() for each in records.kvs}
+    mounted = {(pod.metadata.namespace, name) for pod in pods for name in _iter_used_claims(pod)}
+    expected = set()
+    for volume in volumes:
+        name = program_directory_name(volume)
+        expected.add(name)
+        reference = volume.spec.claim_ref
+        claim = () if reference is None else (reference.namespace, reference.name)
+        if name not in present and (name in recorded or claim in mounted):
+            remedy = "use data_dir to keep them" if folder is None else f"restore {folder / name}"
+            get_logger(USER).warning(
+                f"the files of the PersistentVolume {volume.metadata.name} are missing, "
+                f"so pods get empty volumes: {remedy}",
+                claim="/".join(claim),
+            )
+    # Real nodes report these directories themselves.
+    if (orphans := present - expected) and config.runtimes() == {RUNTIMES[0]}:
+        get_logger(USER).warning(
+            "data without a PersistentVolume is kept; remove it if it is no longer needed",
+            folder=str(folder),
+            names=" ".join(sorted(orphans)),
+        )
+    for name in sorted((present & expected) - recorded):
+        await record_volume_use(store, name)
+    for name in sorted(recorded - expected):
+        await store.delete_range(_USED_PREFIX + name.encode())
+
+
+def _iter_used_claims(pod: Pod) -> Iterator[str]:
+    """Yields the PVCs that the pod's programs have mounted. A store of release 0.7.0 has no other record."""
+    started = {each.name for each in pod.status.container_statuses if PROGRAM_ID_PREFIX in each.container_id}
+    mounts = {
+        mount.name for each in pod.spec.containers if each.name in started for mount in each.volume_mounts
+    }
+    for volume in pod.spec.volumes:
+        if volume.name in mounts and volume.persistent_volume_claim is not None:
+            yield volume.persistent_volume_claim.claim_name

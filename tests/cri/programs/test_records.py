@@ -1,0 +1,108 @@
+"""A node that lacks one of the cluster's programs runs nothing in its place."""
+
+from contextlib import AsyncExitStack
+
+import pytest
+
+from kube import ApiError, Cluster
+from kube.actors.runtime.system import ActorSystem
+from kube.cli.components.node import start_node
+from kube.client.http.transport import HTTPTransport
+from kube.kubelet.config import KubeletConfig
+from kube.kubelet.node.program_records import ProgramRecords
+from tests.apiserver.conftest import store as store  # noqa: PLC0414  # a fixture
+from tests.cri.programs.workloads import build_pod, idle, wait_for_reason
+
+PROGRAMS = {"web": idle}
+LISTEN = ("127.0.0.1", 0)
+
+
+async def test_a_pod_waits_after_a_restart_until_its_program_is_dropped_on_purpose(
+    tmp_path, caplog, monkeypatch
+):
+    monkeypatch.setattr("kube.kubelet.pods.container_start.RETRY_SECONDS", 0.1)
+    pods = [build_pod(image="web:1", imagePullPolicy="Never"), build_pod("other", image="other")]
+    async with Cluster(data_dir=tmp_path, programs=PROGRAMS, manifests=pods) as cluster:
+        await cluster.client.wait_for("pod/web")
+    assert "other programs" not in caplog.text
+    async with Cluster(data_dir=tmp_path) as cluster:
+        assert "other programs" in caplog.text
+        await cluster.client.wait_for("pod/other")
+        message = await wait_for_reason(cluster.client, "MissingProgram")
+        await cluster.client.delete(*message.partition("kubectl delete ")[2].split())
+        await cluster.client.wait_for("pod/web")
+
+
+async def test_programs_stay_required_after_a_restart(tmp_path):
+    async with Cluster(data_dir=tmp_path, programs=PROGRAMS, require_programs=True):
+        pass
+    pods = [build_pod(), build_pod("typo", image="wbe")]
+    async with Cluster(data_dir=tmp_path, programs=PROGRAMS, manifests=pods) as cluster:
+        await cluster.client.wait_for("pod/web")
+        assert "programs-required" in await wait_for_reason(cluster.client, "MissingProgram", "typo")
+
+
+async def test_a_running_control_plane_learns_of_the_programs_of_a_later_one(store):
+    async with (
+        Cluster(store=store) as first,
+        Cluster(store=store, nodes=0, programs=PROGRAMS, manifests=build_pod()),
+    ):
+        assert '"web" needs a program' in await wait_for_reason(first.client, "MissingProgram")
+
+
+async def test_a_joined_node_does_not_simulate_a_program():
+    async with Cluster(nodes=0, listen=LISTEN, programs=PROGRAMS) as cluster, AsyncExitStack() as stack:
+        transport = HTTPTransport(cluster.kubeconfig().connection())
+        stack.push_async_callback(transport.aclose)
+        async with ActorSystem() as system:
+            await start_node(system, transport, stack, KubeletConfig(node_name="far"), 0)
+            await cluster.client.apply(build_pod(spec={"nodeName": "far"}))
+            assert "To simulate the image" in await wait_for_reason(cluster.client, "MissingProgram")
+
+
+async def test_a_real_node_refuses_only_the_images_of_programs():
+    explain = ProgramRecords(()).explain_missing_program
+    async with Cluster(nodes=0, listen=LISTEN, programs=PROGRAMS, require_programs=True) as cluster:
+        client = cluster.reader
+        assert "To pull the image" in await explain(client, "web", is_simulated=False)
+        assert not await explain(client, "other", is_simulated=False)
+
+
+async def test_only_a_real_node_starts_containers_while_the_records_are_unreadable():
+    explain = ProgramRecords(()).explain_missing_program
+    async with Cluster(nodes=0) as cluster:
+        client = cluster.reader
+    assert not await explain(client, "web", is_simulated=False)
+    with pytest.raises(ApiError):
+        await explain(client, "web", is_simulated=True)
+
+
+async def test_the_copy_of_a_snapshot_may_simulate_programs():
+    async with Cluster(listen=LISTEN, programs=PROGRAMS, require_programs=True) as cluster:
+        snapshot = await cluster.snapshot()
+    async with Cluster(snapshot=snapshot, manifests=build_pod()) as copy:
+        await copy.client.wait_for("pod/web")
+
+
+@pytest.mark.long
+async def test_a_record_that_a_policy_blocks_is_written_later(tmp_path, caplog):
+    policy = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: deny}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [node.k8s.io], apiVersions: [v1], operations: [CREATE], resources: ["*"]}]
+  validations: [{expression: "false"}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: deny}
+spec: {policyName: deny, validationActions: [Deny]}
+"""
+    async with Cluster(data_dir=tmp_path, manifests=policy):
+        pass
+    async with Cluster(data_dir=tmp_path, programs=PROGRAMS, require_programs=True) as cluster:
+        assert "the record of the programs was not ready" in caplog.text
+        await cluster.client.delete("validatingadmissionpolicybinding/deny")
+        await cluster.client.wait_for("runtimeclass/programs-required", lambda _: True)
