@@ -268,6 +268,9 @@ class Cluster:
             await machines.restore_from_snapshot(original.killed)
         await machines.recover_program_files()
         autoscaled = await machines.find_autoscaled_nodes()
+        # This step and the check of volumes read container IDs, which the cleanup below removes.
+        steps.begin_startup_step("the record of the programs was")
+        await steps.wait_until_done_or_blocked(machines.record_programs())
         if steps.has_data and original is None and self._stored_nodes is not None:
             steps.begin_startup_step("the statuses of the previous run were")
             if registration.is_alone:  # otherwise, another process may have the files
@@ -277,8 +280,6 @@ class Cluster:
             )
             starting = {each.node_name for each in (*configs, *autoscaled)}
             await steps.wait_until_done_or_blocked(cleanup.run(registration, self._stored_nodes, starting))
-        steps.begin_startup_step("the record of the programs was")
-        await steps.wait_until_done_or_blocked(machines.record_programs())
         steps.begin_startup_step("the controllers were", is_leader_election_request)
         machines.launch_autoscaled_nodes(autoscaled)
         if self._controllers:

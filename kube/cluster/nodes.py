@@ -52,6 +52,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T", bound=HasMetadata)
 _RECORD_RETRY_SECONDS: Final = 1.0
+_RECORDED_KEY: Final = b"/kube-actors/programs-recorded"
+"""Tells a store whose records of programs were deleted on purpose from one of release 0.7.0, which wrote none."""
 TransportFactory = Callable[[str, UserInfo], Transport]
 """A function that takes a component's name and user and returns its transport."""
 
@@ -138,9 +140,11 @@ class ClusterNodes:
         """Stores which images have programs, if the nodes of another process could ever see this cluster."""
         config = self._config
         if self.shared.program_records is None and not (config.programs and self._api.url):
-            return None
+            return
         stored = await self._list_with_retry(RuntimeClass)
-        foreign = self._records.select_foreign(stored)
+        predates_records = config.has_lasting_store and not (await self._store.range(_RECORDED_KEY)).kvs
+        inferred = self._records.infer_from_pods(await self._list_with_retry(Pod) if predates_records else ())
+        foreign = self._records.select_foreign(stored) | inferred
         if foreign and self.shared.program_records is not None:
             get_logger(USER).warning(
                 "this cluster has run with other programs. A pod whose program is missing waits, and its status says what to do",
@@ -149,8 +153,11 @@ class ClusterNodes:
         elif not config.is_store_shared:
             self.shared.program_records = None  # no record can appear, so spare each container a request
         while True:
-            with suppress(ApiError):  # the start reports a policy or a webhook that blocks this
-                return await self._records.create_missing(self._api.reader, stored)
+            with suppress(ApiError, StoreError):  # the start reports a policy or a webhook that blocks this
+                await self._records.create_missing(self._api.reader, stored, inferred)
+                if predates_records and (config.programs or inferred):
+                    await self._store.put(_RECORDED_KEY, b"")
+                return
             await self._system.clock.sleep(_RECORD_RETRY_SECONDS)
 
     def _create_simulated_cloud_provider(self, rng: SeededRandom) -> "SimulatedCloudProvider":

@@ -8,12 +8,15 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 from typing import Final
 
+from kube.api.types.core_v1 import Pod
 from kube.api.types.node_v1 import RuntimeClass
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ImageRule, has_rule, image_name_variants
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.wildcard import matches_wildcard
+from kube.kubelet.container import all_containers
 
 _KEY: Final = "kube-actors.dev/program"
 """The label of all records, and the annotation that holds a record's image pattern."""
@@ -25,13 +28,27 @@ class ProgramRecords:
 
     def __init__(self, rules: Sequence[ImageRule], *, are_required: bool = False) -> None:
         self._rules = rules
-        self._own = {f"program-{sha256(each.image.encode()).hexdigest()[:10]}": each.image for each in rules}
+        self._own = {_name_record(each.image): each.image for each in rules}
         if are_required:
             self._own[_REQUIRED] = "*"
 
-    async def create_missing(self, client: TypedClient, stored: Iterable[RuntimeClass]) -> None:
-        for name in sorted(self._own.keys() - {each.metadata.name for each in stored}):
-            metadata = ObjectMeta(name=name, labels={_KEY: ""}, annotations={_KEY: self._own[name]})
+    def infer_from_pods(self, pods: Iterable[Pod]) -> dict[str, str]:
+        """Returns records for the programs that have run in these pods, and that this process lacks."""
+        records = {}
+        for pod in pods:
+            statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+            programs = {each.name for each in statuses if PROGRAM_ID_PREFIX in each.container_id}
+            for container in all_containers(pod.spec):
+                if container.name in programs and not has_rule(self._rules, container.image):
+                    records[_name_record(container.image)] = container.image
+        return records
+
+    async def create_missing(
+        self, client: TypedClient, stored: Iterable[RuntimeClass], inferred: dict[str, str]
+    ) -> None:
+        wanted = self._own | inferred
+        for name in sorted(wanted.keys() - {each.metadata.name for each in stored}):
+            metadata = ObjectMeta(name=name, labels={_KEY: ""}, annotations={_KEY: wanted[name]})
             with ignoring_errors(is_already_exists):
                 await client.create(RuntimeClass(metadata=metadata, handler="program"))
 
@@ -68,3 +85,7 @@ class ProgramRecords:
             f"pass it with programs= or --program. To {'simulate' if is_simulated else 'pull'} the image instead, "
             f"run: kubectl delete runtimeclass {' '.join(names)}"
         )
+
+
+def _name_record(pattern: str) -> str:
+    return f"program-{sha256(pattern.encode()).hexdigest()[:10]}"

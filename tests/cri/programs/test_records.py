@@ -106,3 +106,18 @@ spec: {policyName: deny, validationActions: [Deny]}
         assert "the record of the programs was not ready" in caplog.text
         await cluster.client.delete("validatingadmissionpolicybinding/deny")
         await cluster.client.wait_for("runtimeclass/programs-required", lambda _: True)
+
+
+@pytest.mark.parametrize("is_of_older_release", [True, False])
+async def test_records_are_inferred_from_pods_unless_the_user_deleted_them(is_of_older_release, tmp_path):
+    async with Cluster(data_dir=tmp_path, programs=PROGRAMS, manifests=build_pod()) as cluster:
+        await cluster.client.wait_for("pod/web")
+        (record,) = await cluster.client.list("runtimeclasses")
+        await cluster.client.delete(record)
+        if is_of_older_release:
+            await cluster.store.delete_range(b"/kube-actors/programs-recorded")
+    async with Cluster(data_dir=tmp_path) as cluster:
+        if is_of_older_release:
+            await wait_for_reason(cluster.client, "MissingProgram")
+        else:
+            await cluster.client.wait_for("pod/web")
