@@ -91,6 +91,11 @@ class ConfigFile:
         tree = msgspec.to_builtins(content) if self._data is None else self._parse_document(self._data)
         self._tree: Any = {} if tree is None else tree
 
+    @property
+    def tree(self) -> Any:
+        """The document as plain values, for a file that can have several shapes."""
+        return self._tree
+
     def decode(self, form: type[F], decode: Decode | None = None) -> F:
         # An empty file counts as an empty list.
         tree = [] if self._tree == {} and get_origin(form) is list else self._tree

@@ -7,24 +7,25 @@ from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from types import ModuleType
 
-import click
+
+class SourceError(Exception):
+    """A user's module can't be loaded. If it has raised an exception, that is the cause."""
 
 
 def import_source(place: str) -> ModuleType:
+    """Raises SourceError."""
     path = Path(place).expanduser()
     is_file = path.suffix == ".py" or path.is_file() or not all(map(str.isidentifier, place.split(".")))
     if is_file and not path.is_file():
-        raise click.ClickException(f"{place} is not a file: pass a Python file, or a module such as shop.api")
+        raise SourceError(f"{place} is not a file: pass a Python file, or a module such as shop.api")
     sys.path.insert(0, str(path.absolute().parent if is_file else Path.cwd()))
     try:
         return _run_file(path) if is_file else import_module(place)
-    except (Exception, SystemExit) as error:  # noqa: BLE001  # the user's code may raise anything
+    except (Exception, SystemExit) as error:
         frames = [each for each in traceback.extract_tb(error.__traceback__) if each.name == "<module>"]
         where = f"{frames[-1].filename}, line {frames[-1].lineno}: " if frames else ""
         hint = ". Pass a file of a package by its module name" if "relative import" in str(error) else ""
-        raise click.ClickException(
-            f"can't import {place}: {where}{type(error).__name__}: {error}{hint}"
-        ) from None
+        raise SourceError(f"can't import {place}: {where}{type(error).__name__}: {error}{hint}") from error
 
 
 def _run_file(path: Path) -> ModuleType:

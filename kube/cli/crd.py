@@ -9,7 +9,7 @@ from typing import Final
 import click
 
 from kube.apimachinery.yaml import writer
-from kube.cli.sources import import_source
+from kube.base.sources import SourceError, import_source
 from kube.client.classes.model import CustomResource, get_class_options
 from kube.sdk.controller import Operator
 from kube.sdk.installation import build_manifests, has_webhooks
@@ -87,7 +87,10 @@ def _find_definitions(source: str) -> list[type[CustomResource] | Operator]:
     if not (place and name.isidentifier()):  # a Windows path has a colon too
         place, name = source, ""
     with redirect_stdout(sys.stderr):  # what the module prints is not a part of the YAML
-        module = import_source(place)
+        try:
+            module = import_source(place)
+        except SourceError as error:
+            raise click.ClickException(str(error)) from None
     classes = {
         key: value
         for key, value in vars(module).items()

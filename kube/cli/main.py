@@ -61,7 +61,7 @@ COMMANDS: Final = {
         "Measure your workload or operator on any cluster, and compare the results.",
     ),
     "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),
-    "program": ("kube.cli.program", "Run a pod's coroutine function as a container's command."),
+    "program": ("kube.cli.program", "Run an application or a coroutine function as a container's command."),
     "token": (
         "kube.cli.token.command",
         "Create, list and delete the tokens that machines use to join a cluster.",

@@ -41,7 +41,7 @@ from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
-from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cluster.config import ClusterConfig
 from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
@@ -211,8 +211,7 @@ class ClusterApiServer:
         config: Any = self._config
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
-            # Real containers reach the API over HTTPS, so listen unless all nodes are simulated.
-            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},
+            listen=config.listen is not None or config.has_pods_that_need_https,
             host=host,
             port=port,
             tokens=dict(config.tokens),

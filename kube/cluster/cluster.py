@@ -28,8 +28,14 @@ from kube.apiserver.interception import ApiRequestInterceptor, Routes
 from kube.apiserver.request_log import RequestLog
 from kube.base.cache import clear_memoized_caches
 from kube.base.chance import SeededRandom
-from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
-from kube.base.concurrency.offload import import_in_thread
+from kube.base.clock import (
+    AdvanceableClock,
+    LoopClock,
+    StallTolerantClock,
+    SystemClock,
+    get_non_jumping_clock,
+)
+from kube.base.concurrency.offload import import_in_thread, run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_despite_cancellation
 from kube.base.logging import USER, get_logger
 from kube.base.metrics import Metrics
@@ -64,6 +70,7 @@ if TYPE_CHECKING:
     from kube.cluster import copies, manifests, restart, stored_nodes
     from kube.cluster.host_access import HostPortPublisher
     from kube.controllers.kwok.controller import SimulatedMachines
+    from kube.cri.programs import preflight
     from kube.kubelet.simulated.node_failures import FailureKind
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.sdk.client import Client
@@ -73,6 +80,7 @@ if TYPE_CHECKING:
 else:
     copies = LazyModule("kube.cluster.copies")
     manifests = LazyModule("kube.cluster.manifests")
+    preflight = LazyModule("kube.cri.programs.preflight")
     restart = LazyModule("kube.cluster.restart")
     stored_nodes = LazyModule("kube.cluster.stored_nodes")
 
@@ -190,6 +198,8 @@ class Cluster:
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
             *(("kube.cluster.restart", "kube.cluster.volume_files") if config.has_lasting_store else ()),
         )
+        if any(rule.is_process for rule in config.image_rules) and not isinstance(config.clock, LoopClock):
+            await run_in_thread(lambda: preflight.check_rules(config.image_rules))
         store = self._store = await self._cluster_store.open(system, rng)
         await self._on_store_opened(store)
         if config.may_have_existing_data and config.seed is not None:

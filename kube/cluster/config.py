@@ -225,13 +225,13 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     programs: (
         Sequence[ImageRule]
-        | Mapping[str, Callable[[PodProgram], Awaitable[object]]]
-        | Sequence[Mapping[str, Any]]
+        | Mapping[str, Callable[[PodProgram], Awaitable[object]] | Sequence[str] | Mapping[str, Any]]
+        | Sequence[ImageRule | str | Mapping[str, Any]]
         | File
     ) = ()
-    """Host programs or coroutines to run for simulated pods with matching images: rules, or a dict that maps
-    images to coroutine functions. In a list the first match wins, and in a dict the most specific. A host
-    program needs ``listen`` to reach the API.
+    """What the pods of each image run: a coroutine function, ``"module:name"``, a command, ``"host:port"``,
+    ``"host-image COMMAND"``, or a dict with the fields of ``ImageRule``. The most specific image wins. It may also
+    be a YAML file, or a list of rules, in which the first match wins. A plain command needs ``listen`` to reach the API.
     """
     require_programs: bool = False
     """Whether an image without a program fails with ``ErrImagePull`` on simulated nodes, instead of being simulated."""
@@ -240,9 +240,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     and grace periods apply. Otherwise, all programs are stopped at once, and killed after two seconds.
     """
     host_images: Sequence[str] = ()
-    """Images whose containers use this host's file system and virtual environment instead of the image's
-    content: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the entry point. Applies to the
-    runtimes ``process`` and ``oci``.
+    """A shorthand for the host images of ``programs``: ``["python:*", "shop=python -m shop"]``. In a cluster with
+    real nodes, it applies only to those.
     """
     simulation: ClusterScript | Configuration | None = None
     """A script that defines the behavior of simulated nodes and pods."""
@@ -266,6 +265,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
+        if isinstance(images := cast("object", self.host_images), Mapping):
+            texts = [f"{image}={command}" if command else image for image, command in images.items()]
+            force_setattr(self, "host_images", texts)
         for name in _FILE_ARGUMENTS:
             if _is_unparsed_config_value(name, given := getattr(self, name)):
                 from kube.cluster.files import ARGUMENT_PARSERS  # noqa: PLC0415  # lazy import: most clusters have no configuration files
@@ -282,6 +284,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         for name, parameter in CLUSTER_CONFIG_SIGNATURE.parameters.items():
             if (value := getattr(self, name)) is not parameter.default:
                 force_setattr(self, name, coerce_argument("Cluster", parameter, value, _LENIENT_CONVERSIONS))
+        self._add_host_image_rules()
         self._check_values()
         if isinstance(self.clock, LoopClock):
             outside = {
@@ -291,7 +294,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 "etcd_listen": self.etcd_listen is not None,
                 "publish": bool(self.publish),
                 "runtime": self.runtime != RUNTIMES[0],
-                "programs with a command": any(rule.command for rule in self.image_rules),
+                "programs with a command": any(rule.is_process and not rule.app for rule in self.image_rules),
             }
             if used := [name for name, is_used in outside.items() if is_used]:
                 raise ValueError(
@@ -311,7 +314,6 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         self._validate_node_groups()
         self._validate_api_server_settings()
         self._validate_published_ports()
-        self._validate_host_images_setting()
         for runtime in self.runtimes():
             if runtime not in RUNTIMES:
                 raise ValueError(f"runtime is one of {', '.join(RUNTIMES)}, not {runtime!r}")
@@ -403,13 +405,17 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
                 force_setattr(self, "cluster_cidr", f"{pods},{_DEFAULT_IPV6_POD_CIDR}")
 
-    def _validate_host_images_setting(self) -> None:
+    def _add_host_image_rules(self) -> None:
         if self.host_images:
-            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
+            from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
 
-            parse_host_images(self.host_images)
-            if self.runtimes().isdisjoint(("process", "oci")):
-                raise ValueError("host images need the runtime process or oci: choose one of them")
+            rules = parse_host_images(self.host_images)
+            if self.runtimes() == {RUNTIMES[0]}:
+                force_setattr(self, "programs", (*self.image_rules, *rules))
+            elif self.runtimes().isdisjoint(("process", "oci")):
+                raise ValueError(
+                    "host images need the runtime process or oci, or simulated nodes: choose one"
+                )
 
     def _validate_published_ports(self) -> None:
         if self.publish:
@@ -433,6 +439,15 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def image_rules(self) -> Sequence[ImageRule]:
         """The ``programs`` argument, parsed into rules."""
         return cast("Sequence[ImageRule]", self.programs)
+
+    @property
+    def has_pods_that_need_https(self) -> bool:
+        """Whether pods run outside of this process, and expect the API server as they would in a container."""
+        if isinstance(self.clock, LoopClock):
+            return self.runtimes() != {RUNTIMES[0]}
+        return self.runtimes() != {RUNTIMES[0]} or any(
+            rule.app or rule.host_image for rule in self.image_rules
+        )
 
     @property
     def script(self) -> ClusterScript | None:
@@ -583,7 +598,7 @@ CLUSTER_CONFIG_SIGNATURE: Final = inspect.signature(ClusterConfig)
 
 def _is_unparsed_config_value(name: str, given: object) -> bool:
     if name == "programs" and isinstance(given, tuple | list):
-        return bool(given) and all(isinstance(each, Mapping) for each in given)
+        return any(isinstance(each, Mapping | str) for each in given)
     if name == "serving_certificate":
         return isinstance(given, tuple | list) and not all(isinstance(each, bytes) for each in given)
     if isinstance(given, str):

@@ -33,7 +33,7 @@ from kube.base.wire import pem
 from kube.client.errors import KubeconfigError
 from kube.client.http.identity import basic_auth_header
 from kube.client.kubeconfig import kubeconfig
-from kube.cri.programs.rules import ImageRule, parse_rules, sort_by_specificity
+from kube.cri.programs.rule_syntax import build_rules, parse_rules
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.tracing import configuration as tracing
 
@@ -73,14 +73,9 @@ def _read_static_token_users(given: Given) -> object:
 
 
 def _read_image_program_rules(given: Any) -> object:
-    if isinstance(given, Mapping):
-        rules = {image: ImageRule(image=image, run=run) for image, run in given.items()}
-        return tuple(rules[image] for image in sort_by_specificity(rules))
-    return (
-        parse_rules(given, "programs")
-        if isinstance(given, list | tuple)
-        else _load_config_from_mapping_or_file(given, "programs", parse_rules)
-    )
+    if isinstance(given, Mapping | list | tuple):
+        return build_rules(given)
+    return _load_config_from_mapping_or_file(given, "programs", parse_rules)
 
 
 def _read_encryption_config(content: Any, source: str) -> bytes:

@@ -344,7 +344,7 @@ class ClusterNodes:
         if self._containers is None:
             from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # lazy import: most clusters are simulated
             from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # lazy import: most clusters are simulated
-            from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: most clusters are simulated
+            from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: most clusters are simulated
             from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system

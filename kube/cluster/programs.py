@@ -14,19 +14,17 @@ from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import service_account_user
 from kube.base.logging import USER, get_logger
-from kube.client.errors import KubeconfigError
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
 from kube.cluster.pod_backend import PodBackend
 from kube.cluster.volume_files import record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
-from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.network import Address, PodNetwork, check_address
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.volumes.host_programs import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
-from kube.sdk.programs.program import PodProgram, connect_over_https
+from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
@@ -97,12 +95,7 @@ class ClusterPrograms:
         pod = context.pod
         if pod is None:
             return connect_over_https(context)
-        try:
-            token_file = context.path(f"{ACCOUNT_PATH}/token")
-        except KeyError:
-            raise KubeconfigError(
-                f"the pod {context.name} has no service account token: set automountServiceAccountToken to true"
-            ) from None
+        token_file = require_token(context)
         user = service_account_user(context.namespace, pod.spec.service_account_name)
         return self._api.create_client(user, context.namespace, PodBackend(self._api.loopback, token_file))
 

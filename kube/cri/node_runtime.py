@@ -22,9 +22,9 @@ from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources
 from kube.cri.streaming import StreamingService
 
 if TYPE_CHECKING:
-    from kube.cri.host_image_rules import HostImageRule
     from kube.cri.machine import NodeLinuxNamespaces
     from kube.cri.network.node_network import NodeNetwork
+    from kube.cri.programs.rules import ImageRule
     from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
@@ -56,7 +56,7 @@ class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The network that connects this process's nodes. It must already be started."""
     programs: "HostProgramRunner | None" = None
     """The host programs that pods may run, if the user has configured any."""
-    host_images: "tuple[HostImageRule, ...]" = ()
+    host_images: "tuple[ImageRule, ...]" = ()
     """Rules that select images for which containers use the host's files instead of a pulled image. Only the
     ``oci`` and ``process`` runtimes support this.
     """

@@ -28,7 +28,7 @@ from kube.sdk import convert
 
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
-_SUFFIXES: Final = (".json", ".yaml", ".yml")
+MANIFEST_SUFFIXES: Final = (".json", ".yaml", ".yml")
 _MANIFEST_TEXT_PATTERN: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 """Distinguishes the content of a manifest from a file path."""
 
@@ -162,9 +162,9 @@ def _list_manifest_files(path: Path) -> list[Path]:
         ]
     if not path.is_dir():
         return [path]
-    files = sorted(each for each in path.iterdir() if each.suffix in _SUFFIXES and each.is_file())
+    files = sorted(each for each in path.iterdir() if each.suffix in MANIFEST_SUFFIXES and each.is_file())
     if not files:
-        raise bad_request(f"the directory {path} has no file that ends in {', '.join(_SUFFIXES)}")
+        raise bad_request(f"the directory {path} has no file that ends in {', '.join(MANIFEST_SUFFIXES)}")
     return files
 
 

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, get_args
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -21,6 +21,7 @@ from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
+from kube.cri.programs.rules import ProgramKind
 from kube.cri.simulated.behaviour import COROUTINE_ID_PREFIX, PROGRAM_ID_PREFIX
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, simulate_command
 from kube.kubelet.container import all_containers
@@ -242,7 +243,7 @@ async def _explain_pod(
         commands_not_run=tuple(_iter_commands_not_run(pod)),
         coroutines=coroutines,
         host_programs=tuple(name for name in programs if name not in coroutines),
-        unsupported=_list_unsupported(evidence, programs, coroutines),
+        unsupported=_list_unsupported(evidence),
     )
 
 
@@ -251,15 +252,18 @@ def _list_containers_by_id(pod: Pod, prefix: str) -> tuple[str, ...]:
     return tuple(each.name for each in statuses if each.container_id.startswith(f"simulated://{prefix}"))
 
 
-def _list_unsupported(
-    evidence: PodEvidence, programs: tuple[str, ...], coroutines: tuple[str, ...]
-) -> tuple[str, ...]:
+def _list_unsupported(evidence: PodEvidence) -> tuple[str, ...]:
     if (event := evidence.find_last_event(UNSUPPORTED_BY_PROGRAM)) is not None:
         return tuple(event.message.split("; "))
+    programs = {
+        name: kind
+        for kind in get_args(ProgramKind)
+        for name in _list_containers_by_id(evidence.pod, f"{PROGRAM_ID_PREFIX}{kind}-")
+    }
     if not programs or evidence.pod.status.phase != "Running":
         return ()
     # Events expire after an hour, but most of the list follows from the spec.
-    return tuple(list_unsupported_fields(evidence.pod, programs, coroutines))
+    return tuple(list_unsupported_fields(evidence.pod, programs))
 
 
 def _iter_commands_not_run(pod: Pod) -> Iterator[str]:

@@ -1,11 +1,12 @@
 """Serves the cluster's Services on 127.0.0.1, for programs that run on the host."""
 
 import asyncio
+import errno
 import socket
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Sequence
+from contextlib import ExitStack, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
@@ -23,8 +24,9 @@ from kube.base.cache import LruCache
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout
 from kube.base.logging import USER, get_logger
 from kube.client.typed import TypedClient
-from kube.cri.programs.network import Address, Backend, PodNetwork, to_pod_port
-from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.network import Address, Backend, PodNetwork, find_target_ports, to_pod_port
+from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.ports import LOOPBACK, has_listener
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.userspace.balancer import EndpointBalancer
@@ -36,6 +38,8 @@ _PROPAGATION_SECONDS: Final = 2.0
 """How long the first lookup of a name waits for a Service or an endpoint that may just have been created. The
 EndpointSlice controller can take a second.
 """
+_LOOPBACK_IPS: Final = tuple(f"127.0.0.{number}" for number in range(1, 50))
+"""Services that share a port number need an address each. macOS has only the first."""
 _MAX_RECENT_LOOKUPS: Final = 4096
 _HOST_SOCKETS: Final = ProcessNetworkNamespace()
 
@@ -73,13 +77,20 @@ class RouteWatcher(Actor[ObjectChanged]):
             self._on_change(self._routes, message)
 
 
+class _Target(NamedTuple):
+    name: str
+    port: int
+    ip: str = ""
+    """If set, the listener has this address and the Service's own port number. Otherwise it has a free port."""
+
+
 class _Listener:
     """The socket for one name and port. It listens at once, so that no cancellation can leave it half open."""
 
     def __init__(
-        self, forward: Callable[..., Any], port: int, balancer: EndpointBalancer, tasks: TaskOwner
+        self, forward: Callable[..., Any], address: Address, balancer: EndpointBalancer, tasks: TaskOwner
     ) -> None:
-        self._socket = socket.create_server((LOOPBACK, port), backlog=BACKLOG)
+        self._socket = socket.create_server(address, backlog=BACKLOG)
         self.address: Address = self._socket.getsockname()
         self.balancer = balancer
         self.users: set[str] = set()
@@ -116,7 +127,8 @@ class LoopbackServiceNetwork(PodNetwork):
         self._get_api_url = get_api_url
         self._rng = system.rng.fork("service listeners")
         self._tasks = TaskOwner("service listeners")
-        self._listeners: dict[Address, _Listener] = {}
+        self._listeners: dict[_Target, _Listener] = {}
+        self._own_port_listeners: dict[Address, _Target] = {}
         self._routes = ServiceRoutes()
         self._is_watching = False
         self._is_synced = False
@@ -130,15 +142,31 @@ class LoopbackServiceNetwork(PodNetwork):
         if pod is not None:
             namespace = pod.namespace
             port = to_pod_port(pod, port)
-            if name in ("localhost", LOOPBACK) and _has_port(pod, port):
+            listener = self._listeners.get(self._own_port_listeners.get((name, port), _Target("", 0)))
+            if listener is not None and pod.uid in listener.users:  # the name was rewritten already
+                return name, port
+            if name in ("localhost", LOOPBACK) and port in (*pod.host_ports, *pod.declared_ports):
                 return LOOPBACK, self._ensure_host_port(pod, port)
         await self._wait_until(lambda: self._is_synced)
         if (namespace, name, port) not in self._recent_lookups or pod is None:
+            if pod is not None:
+                await self.wait_for_new_names(pod, (name,))
             with suppress(TimeoutError):
                 async with loop_lag_tolerant_timeout(_PROPAGATION_SECONDS):
-                    await self._wait_until(partial(self._has_propagated, namespace, name, port))
+                    await self._wait_until(partial(self._has_propagated, pod, namespace, name, port))
             self._recent_lookups[namespace, name, port] = True
-        return self._find_address(pod, namespace, name, port)
+        if pod is not None and await self._is_outside_name(name, namespace):
+            return name, port
+        address = self._find_address(pod, namespace, name, port)
+        if listener := self._listeners.get(_Target(self._routes.look_up(name, namespace) or name, port)):
+            listener.has_waited_for_endpoints = True
+        return address
+
+    async def _is_outside_name(self, name: str, namespace: str) -> bool:
+        if parse_ip(name) is not None or _is_cluster_name(name) or self._routes.look_up(name, namespace):
+            return False
+        # SERVICE.NAMESPACE may get its Service later. Only the host's resolver can tell it from example.dev.
+        return name.partition(".")[2] not in self._routes.index.namespaces or await _is_known_to_host(name)
 
     def _find_address(self, pod: ProgramPod | None, namespace: str, name: str, port: int) -> Address:
         qualified = self._qualify(name, namespace)
@@ -158,9 +186,7 @@ class LoopbackServiceNetwork(PodNetwork):
         # A pod may start before the Service exists. As in a container, only its connections fail.
         if pod is None and (error := self._routes.find_route(qualified, port).error):
             raise LookupError(error)
-        address = self._ensure_listener(pod, (qualified, port))
-        self._listeners[qualified, port].has_waited_for_endpoints = True
-        return address
+        return self._ensure_listener(pod, _Target(qualified, port))
 
     def _qualify(self, name: str, namespace: str) -> str | None:
         if parse_ip(name) is None:
@@ -168,7 +194,9 @@ class LoopbackServiceNetwork(PodNetwork):
         is_own = name in self._pods_by_ip or self._routes.index.reverse_lookup(name)
         return name if is_own and name != LOOPBACK else None
 
-    def _has_propagated(self, namespace: str, name: str, port: int) -> bool:
+    def _has_propagated(self, pod: ProgramPod | None, namespace: str, name: str, port: int) -> bool:
+        if pod is not None and not self._routes.look_up(name, namespace):
+            return True
         qualified = self._qualify(name, namespace)
         if qualified is None:  # it may become POD.SERVICE or SERVICE.NAMESPACE
             return name.count(".") not in (1, 2)
@@ -177,11 +205,13 @@ class LoopbackServiceNetwork(PodNetwork):
         return bool(self._routes.find_route(qualified, port).endpoints)
 
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
-        return self._ensure_listener(pod, (f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}", port))
+        return self._ensure_listener(
+            pod, _Target(f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}", port)
+        )
 
     def publish_node_port(self, node_port: int, host_port: int) -> int:
         """Returns the port of the host, which is a free one if ``host_port`` is 0. Raises OSError."""
-        return self._ensure_listener(None, (NODES, node_port), host_port)[1]
+        return self._ensure_listener(None, _Target(NODES, node_port), (LOOPBACK, host_port))[1]
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:
         return [
@@ -189,6 +219,77 @@ class LoopbackServiceNetwork(PodNetwork):
             for each in await self._client.list(NetworkPolicy, namespace=pod.metadata.namespace)
             if matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
         ]
+
+    # The peers of processes
+
+    async def open_peer_directory(self, pod: ProgramPod) -> PeerDirectory:
+        await self._wait_until(lambda: self._is_synced)
+        return PeerDirectory(
+            partial(self._has_name, pod), partial(self._link_port, pod), partial(self._link_host, pod)
+        )
+
+    def _has_name(self, pod: ProgramPod, name: str) -> bool:
+        return self._routes.look_up(name, pod.namespace) is not None
+
+    async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:
+        likely = [
+            each for each in names if each.count(".") == 1 or self._routes.qualify_name(each, pod.namespace)
+        ]
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(pod.added_at + _PROPAGATION_SECONDS):
+                await self._wait_until(lambda: all(self._has_name(pod, each) for each in likely))
+
+    async def wait_for_any_name(self, pod: ProgramPod, names: Collection[str]) -> str:
+        await self._wait_until(lambda: any(self._has_name(pod, each) for each in names))
+        return min(each for each in names if self._has_name(pod, each))
+
+    def _link_port(self, pod: ProgramPod, name: str, port: int) -> Address:
+        qualified = self._routes.look_up(name, pod.namespace)
+        if qualified is None:
+            raise LookupError("cluster DNS has no such name")
+        if not self._routes.find_external_name(qualified) and self._routes.find_route(qualified, port).error:
+            raise LookupError("the Service has no such TCP port")
+        return self._find_address(pod, pod.namespace, name, port)
+
+    def _link_host(self, pod: ProgramPod, name: str) -> str:
+        qualified = self._routes.look_up(name, pod.namespace) or ""
+        if external := self._routes.find_external_name(qualified):
+            return external
+        service = self._routes.find_service(qualified)
+        ports = [each.port for each in service.spec.ports if each.protocol == "TCP"] if service else []
+        if not ports or qualified == _API_SERVICE[0]:
+            raise LookupError("it has no TCP port that leads to pods")
+        known = [each.ip for each in self._own_port_listeners.values() if each.name == qualified]
+        for ip in (*known, *_LOOPBACK_IPS):
+            with suppress(OSError):
+                self._listen_on_own_ports(pod, qualified, ports, ip)
+                return ip
+        raise LookupError(f"the port {' or '.join(map(str, ports))} of this host is in use, or needs root")
+
+    def _listen_on_own_ports(self, pod: ProgramPod, name: str, ports: Sequence[int], ip: str) -> None:
+        """Opens all listeners or none. Raises OSError."""
+        service = self._routes.find_service(name)
+        with ExitStack() as on_failure:
+            for port in ports:
+                target, owner = _Target(name, port, ip), self._fixed_ports.get(port)
+                if ip == LOOPBACK and _is_served_at_own_port(service, port, owner):
+                    continue
+                is_new = target not in self._listeners
+                # On macOS and Windows, the bind would succeed, and take the connections of a server on 0.0.0.0.
+                if is_new and (owner is not None or (ip == LOOPBACK and has_listener(port))):
+                    raise OSError(errno.EADDRINUSE, "the port is in use")
+                self._ensure_listener(pod, target, (ip, port))
+                if is_new:
+                    on_failure.callback(self._close_listener, target)
+            on_failure.pop_all()
+
+    def reserve_fixed_port(self, pod: ProgramPod, port: int) -> bool:
+        """A listener gives its port to the Service's own pod, which its clients then reach directly."""
+        target = self._own_port_listeners.get((LOOPBACK, port))
+        if target is not None and _is_served_at_own_port(self._routes.find_service(target.name), port, pod):
+            self._close_listener(target)
+            self._fixed_ports[port] = pod
+        return super().reserve_fixed_port(pod, port)
 
     # Routes
 
@@ -216,16 +317,22 @@ class LoopbackServiceNetwork(PodNetwork):
 
     # Listeners
 
-    def _ensure_listener(self, pod: ProgramPod | None, target: Address, host_port: int = 0) -> Address:
+    def _ensure_listener(
+        self, pod: ProgramPod | None, target: _Target, address: Address = (LOOPBACK, 0)
+    ) -> Address:
         self._ensure_watching()
         if target not in self._listeners:
-            balancer = EndpointBalancer(self._rng)
-            self._listeners[target] = _Listener(
-                partial(self._forward, target), host_port, balancer, self._tasks
-            )
+            forward = partial(self._forward, (target.name, target.port))
+            self._listeners[target] = _Listener(forward, address, EndpointBalancer(self._rng), self._tasks)
+            if target.ip:
+                self._own_port_listeners[address] = target
         if pod is not None:
             self._listeners[target].users.add(pod.uid)
         return self._listeners[target].address
+
+    def _close_listener(self, target: _Target) -> None:
+        self._own_port_listeners.pop((target.ip, target.port), None)
+        self._listeners.pop(target).close()
 
     def remove_pod(self, pod: ProgramPod) -> None:
         super().remove_pod(pod)
@@ -234,13 +341,14 @@ class LoopbackServiceNetwork(PodNetwork):
         self._close_unused_listeners()
 
     def _close_unused_listeners(self) -> None:
-        for name, port in [target for target, listener in self._listeners.items() if not listener.users]:
+        for target in [each for each, listener in self._listeners.items() if not listener.users]:
+            name = target.name
             if key := get_service_key(name):
                 exists = key in self._routes.index.services
             else:
                 exists = name == NODES or any(self._qualify(ip, "") for ip in self._routes.resolve(name))
-            if not exists:
-                self._listeners.pop((name, port)).close()
+            if not exists or target.ip:
+                self._close_listener(target)
 
     async def _forward(self, target: Address, listener: _Listener, connection: ForwardedConnection) -> None:
         await self._wait_until(lambda: self._is_synced)
@@ -281,11 +389,24 @@ class LoopbackServiceNetwork(PodNetwork):
         await super().aclose()
 
 
-def _has_port(pod: ProgramPod, port: int) -> bool:
-    containers = () if pod.spec is None else (*pod.spec.spec.init_containers, *pod.spec.spec.containers)
-    return port in pod.host_ports or any(
-        own.container_port == port for each in containers for own in each.ports
-    )
+def _is_cluster_name(name: str) -> bool:
+    """Returns whether a name can't be that of a host on the internet."""
+    return "." not in name or name.lower().removesuffix(".").endswith((".svc", ".pod", f".{DOMAIN}"))
+
+
+async def _is_known_to_host(name: str) -> bool:
+    try:
+        await asyncio.get_running_loop().getaddrinfo(name, None)
+    except (OSError, UnicodeError):
+        return False
+    return True
+
+
+def _is_served_at_own_port(service: Service | None, port: int, pod: ProgramPod | None) -> bool:
+    """Returns whether the Service sends its ``port`` to the same port of the pod."""
+    if service is None or pod is None or pod.spec is None:
+        return False
+    return find_target_ports(service, pod.spec).get(port) == port
 
 
 async def _forward_to_backend(connection: ForwardedConnection, backend: Backend) -> bool:

@@ -82,6 +82,21 @@ class ServiceRoutes:
                 suffix = f".svc.{DOMAIN}"
         return None if suffix is None else ".".join(labels) + suffix
 
+    def look_up(self, name: str, namespace: str) -> str | None:
+        """Like ``qualify_name``, but only for a name that has a record, or will have one when a pod is ready."""
+        qualified = self.qualify_name(name, namespace)
+        if qualified is None or self.resolve(qualified):
+            return qualified
+        service = self.find_service(qualified)
+        if service is None:
+            return None
+        is_pod_name = qualified.removesuffix(f".svc.{DOMAIN}").count(".") > 1
+        return qualified if not is_pod_name or service.spec.cluster_ip == "None" else None
+
+    def find_service(self, name: str) -> Service | None:
+        key = get_service_key(name)
+        return None if key is None else self.index.services.get(key)
+
     def find_external_name(self, name: str) -> str:
         """Returns the name outside of the cluster to which an ExternalName Service points, if any."""
         answer = self._zone.answer(name, "A")

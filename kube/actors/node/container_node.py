@@ -55,8 +55,8 @@ from kube.proxy.proxy_health import ProxyHealthServer
 from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
 
 if TYPE_CHECKING:
-    from kube.cri.host_image_rules import HostImageRule
     from kube.cri.machine import NodeLinuxNamespaces
+    from kube.cri.programs.rules import ImageRule
     from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
@@ -88,7 +88,7 @@ class ContainerNodeFactory:
         programs: "HostProgramRunner | None" = None,
         *,
         registries: "RegistrySettings | None" = None,
-        host_images: "tuple[HostImageRule, ...]" = (),
+        host_images: "tuple[ImageRule, ...]" = (),
         network: ClusterNetwork,
         proxy: Transport | None,
         make_api: Callable[[], KubeletApi],
@@ -101,7 +101,8 @@ class ContainerNodeFactory:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
-        self._host_images = host_images
+        rules = () if programs is None else programs.rules
+        self._host_images = (*(rule for rule in rules if rule.host_image), *host_images)
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []

@@ -48,6 +48,13 @@ def _is_uvloop(loop: asyncio.AbstractEventLoop) -> bool:
     return type(loop).__module__.startswith("uvloop")
 
 
+def _open_pidfd(pid: int) -> int | None:
+    if hasattr(os, "pidfd_open"):
+        with suppress(OSError):  # old kernels and some sandboxes lack the system call
+            return int(os.pidfd_open(pid))
+    return None
+
+
 class Process:
     """A subprocess with the subset of the ``asyncio.subprocess.Process`` interface that this project uses."""
 
@@ -61,8 +68,7 @@ class Process:
         self._transports: list[asyncio.BaseTransport] = []
         self._loop = asyncio.get_running_loop()
         self._exit: asyncio.Future[int] = self._loop.create_future()
-        if hasattr(os, "pidfd_open"):
-            file = os.pidfd_open(running.pid)
+        if (file := _open_pidfd(running.pid)) is not None:
             self._loop.add_reader(file, self._reap_exited_child, file)
         else:
             # A few long-lived children would occupy all threads of the loop's default executor.
@@ -127,10 +133,16 @@ class Process:
         """Waits for the process to exit, closes its pipes and returns the exit code. Read any output before
         calling this.
         """
-        await asyncio.shield(self._exit)
+        code = await self.wait_for_exit()
+        self.close_pipes()
+        return code
+
+    async def wait_for_exit(self) -> int:
+        return await asyncio.shield(self._exit)
+
+    def close_pipes(self) -> None:
         for transport in self._transports:
             transport.close()
-        return self._exit.result()
 
     async def communicate(self, data: bytes = b"") -> tuple[bytes, bytes]:
         """Writes ``data`` to stdin, waits for the exit and returns (stdout, stderr). Streams that aren't

@@ -15,8 +15,7 @@ host_image_option: Final = click.option(
     "host_images",
     multiple=True,
     metavar="IMAGE[=COMMAND]",
-    help="Let this machine's files and the current virtual environment stand in for an image, with the runtime process "
-    "or oci. * matches any text, and COMMAND is the image's entry point. Can be repeated.",
+    help="A shorthand for --program 'IMAGE=host-image COMMAND'. In a cluster with real nodes, it applies only to those.",
 )
 
 
@@ -26,28 +25,36 @@ def add_image_rule_options(function: C) -> C:
         "--programs",
         "programs_file",
         type=click.Path(path_type=Path, exists=True, dir_okay=False),
-        help="A YAML file with such rules. Each has an image, and a command or an address.",
+        help="A YAML file that maps images to programs, which can have a directory, a venv and an environment.",
     )(function)
     return click.option(
         "--program",
         "programs",
         multiple=True,
-        metavar="IMAGE=COMMAND",
-        help="Run this command on the host for simulated pods with this image, or send the requests to their ports to "
-        "HOST:PORT, if that is given instead. With --runtime process, host://PROGRAM allows pods to name this program as "
-        "their image. Can be repeated.",
+        metavar="IMAGE=PROGRAM",
+        help="What the pods of an image run: MODULE:NAME, a command, or the HOST:PORT of a running server. After the word "
+        "host-image, it is an entry point that pods can replace, so they can run anything on this machine. With "
+        "--runtime process, host://PATH allows pods to name that program as their image. Can be repeated.",
     )(function)
 
 
-def load_image_rules(texts: tuple[str, ...], file: Path | None) -> tuple[Any, ...]:
-    """Returns the ImageRules from the command line, followed by those from the file. Raises CommandError."""
-    from kube.cri.programs.rules import parse_rule_shorthand, parse_rules  # noqa: PLC0415  # lazy import: only these flags need it
+def load_image_rules(texts: tuple[str, ...], file: Path | None, *, strict: bool = False) -> tuple[Any, ...]:
+    """Returns the ImageRules from the command line, followed by those from the file. With ``strict``, their programs
+    must exist. Raises CommandError.
+    """
+    from kube.apimachinery.config_files import ConfigurationError  # noqa: PLC0415  # lazy import: only these flags need it
+    from kube.cri.programs.preflight import check_rules  # noqa: PLC0415  # lazy import: only these flags need it
+    from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules  # noqa: PLC0415  # lazy import: only these flags need it
 
     try:
         rules = tuple(parse_rule_shorthand(text) for text in texts)
     except ValueError as error:
         raise CommandError(f"--program: {error}") from None
     try:
-        return rules if file is None else rules + parse_rules(file.read_bytes(), str(file))
-    except (ValueError, OSError) as error:
+        if file is not None:
+            rules += parse_rules(file.read_bytes(), str(file))
+        if strict:
+            check_rules(rules, strict=True)
+        return rules
+    except (ConfigurationError, ValueError, OSError) as error:
         raise CommandError(str(error)) from None

@@ -42,7 +42,7 @@ def kind(
     Use it as: PATH=$(kube kind):$PATH
     """
     if host_images:
-        from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # lazy import: only this flag needs it
+        from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: only this flag needs it
 
         if runtime == "simulated":
             raise click.UsageError("--host-image needs the runtime process or oci")

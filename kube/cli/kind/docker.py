@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from kube.cri.host_image_rules import find_host_image, parse_host_images
+from kube.cri.programs.rule_syntax import parse_host_images
+from kube.cri.programs.rules import find_image_rule
 
 
 def find_docker() -> str | None:
@@ -33,7 +34,7 @@ def main() -> None:
     # The first argument holds the --host-image values as JSON.
     rules, arguments = parse_host_images(json.loads(sys.argv[1])), sys.argv[2:]
     tags = parse_build_tags(arguments)
-    if tags and all(find_host_image(rules, tag) for tag in tags):
+    if tags and all(find_image_rule(rules, tag) for tag in tags):
         sys.stderr.write(f"Skipped the build of {', '.join(tags)}: this machine stands in for the image.\n")
     elif docker := find_docker():
         os.execv(docker, (docker, *arguments))  # noqa: S606  # runs the real docker that the user asked for

@@ -11,13 +11,14 @@ import click
 from kube.cli.clusters import Facts
 from kube.cli.errors import CommandError, warn
 from kube.cli.kind.docker import find_docker
-from kube.cri.host_image_rules import find_host_image, parse_host_images
 from kube.cri.interface import RuntimeServiceError
+from kube.cri.programs.rule_syntax import parse_host_images
+from kube.cri.programs.rules import find_image_rule
 
 
 def load_docker_image(facts: Facts, image: str) -> None:
     """Copies an image from Docker to the nodes' image store. Raises CommandError."""
-    if find_host_image(parse_host_images(facts["hostImages"]), image):
+    if find_image_rule(parse_host_images(facts["hostImages"]), image):
         click.echo(f'Image: "{image}" is not loaded, because this machine stands in for it.', err=True)
         return
     remedy = f"let this machine stand in for it with: kube kind --host-image '{image}'"

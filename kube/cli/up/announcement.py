@@ -26,6 +26,12 @@ def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bo
             click.echo(f"Containers: {runtime}{f' ({reason})' if reason else ''}")
         for of_nodes, port in facts.get("published", {}).items():
             click.echo(f"Port: 127.0.0.1:{port} leads to {of_nodes} of the nodes")
+        for service, address in facts.get("services", {}).items():
+            click.echo(f"Service {service} is at {address}")
+        if images := facts.get("imagesWithoutRule"):
+            click.echo(f"These images have no rule in --programs, so they run nothing: {', '.join(images)}")
+        if facts.get("hasHostImages"):
+            click.echo("With host images, anyone who can create a pod can run any program on this machine.")
         if sys.platform == "win32":  # its shells don't expand ~ for other programs
             path = path.expanduser()
         click.echo(f"Try:  kubectl --kubeconfig {path} get nodes")

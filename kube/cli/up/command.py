@@ -37,7 +37,8 @@ from kube.etcd.protobuf.extra import SERVER_AND_CLIENT_MODULES
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Nodes and pods": ("--simulation", "--host-image", "--program*", "--dns-upstream"),
+    "Running an application": ("--filename", "--recursive", "--program*", "--host-image"),
+    "Nodes and pods": ("--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
     "Registries": ("--plain-http", "--registry-mirror"),
@@ -151,8 +152,17 @@ GROUPS: Final = {
     is_flag=True,
     help="Give each Service of type LoadBalancer an address. With real nodes it works from this machine.",
 )
-@host_image_option
+@click.option(
+    "--filename",
+    "-f",
+    "files",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="Apply this file or directory of manifests, and print the local addresses of its Services. Can be repeated.",
+)
+@click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
+@host_image_option
 @click.option(
     "--simulation",
     "simulation_file",
@@ -234,6 +244,8 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     dns_upstreams: tuple[str, ...],
     publish: tuple[str, ...],
     load_balancers: bool,
+    files: tuple[Path, ...],
+    recursive: bool,
     programs: tuple[str, ...],
     programs_file: Path | None,
     simulation_file: Path | None,
@@ -310,7 +322,13 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         read_scheduler_config(scheduler_config, warns=False)
         settings["scheduler_config"] = scheduler_config
     if programs or programs_file is not None:
-        settings["programs"] = load_image_rules(programs, programs_file)
+        settings["programs"] = load_image_rules(programs, programs_file, strict=bool(files))
+    if files:
+        from kube.cli.up.application import read_manifests  # noqa: PLC0415  # lazy import: only --filename needs it
+
+        settings["manifests"] = read_manifests(files, recursive=recursive)
+    elif recursive:
+        raise click.UsageError("--recursive needs --filename")
     if simulation_file is not None:
         settings["simulation"] = simulation = _load_simulation(simulation_file)
         if simulation.nodes:

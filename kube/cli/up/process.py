@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
@@ -55,6 +56,10 @@ async def run_cluster_until_stopped(
         written = running.kubeconfig(cluster.context)
         await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
         facts = _build_cluster_info(running, settings, cluster, path)
+        if "manifests" in settings:
+            from kube.cli.up.application import describe_application  # noqa: PLC0415  # lazy import: only --filename needs it
+
+            facts |= await describe_application(running, settings["manifests"])
         if dashboard:
             page = await _start_dashboard(running)
             facts["dashboard"] = page.link
@@ -101,6 +106,8 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
         is_published = any(each.startswith(f"{error.port}:") for each in running.config.publish)
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None
+    except ApiError as error:
+        raise CommandError(error.message) from None
     except (
         StoreError,
         EtcdURLError,
@@ -240,6 +247,8 @@ def _build_cluster_info(
         "runtimeReason": running.runtime[1],
         "pid": os.getpid(),
     }
+    if running.config.host_images or any(rule.host_image for rule in running.config.image_rules):
+        facts["hasHostImages"] = True
     if running.published:
         facts["published"] = running.published
     if running.etcd_address is not None:

@@ -170,6 +170,8 @@ class ContainerManager:
                 if config.image_ref.startswith(host_images.PREFIX):
                     if users is not None:
                         raise RuntimeServiceError("a host image can't run with hostUsers: false")
+                    assert isinstance(self._images, host_images.HostImageService)
+                    config = self._images.apply_rule(config)
                     await host_images.mount_host_rootfs(self._machine, folder, config, image.config)
                 elif users is None:
                     await mount_rootfs(self._machine, folder, image.layers)

@@ -2,13 +2,13 @@
 
 import json
 import os
-import site
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, Protocol
 
-from kube.cri.host_image_rules import HostImageRule, find_host_image
+from msgspec.structs import replace
+
 from kube.cri.images.image_root import ImageConfig, ImageRoot, ImageRootfsProvider
 from kube.cri.interface import (
     AuthConfig,
@@ -22,20 +22,17 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import host_root
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.rootfs import HOST, overlay_options_suffix
+from kube.cri.programs.bootstrap import IMPORT_PATH_VARIABLE
+from kube.cri.programs.entry_points import (
+    adapt_to_container,
+    build_base_environment,
+    build_import_path_variable,
+)
+from kube.cri.programs.rules import ImageRule, find_image_rule
 from kube.cri.stats import ImageFsInfo
 
 PREFIX: Final = "host-image://"
 """The ID of a host image is this prefix followed by the image name."""
-INHERITED_ENV_VARS: Final = (
-    "PATH",
-    "LD_LIBRARY_PATH",
-    "PYTHONPATH",
-    "PYTHONHOME",
-    "LANG",
-    "LC_ALL",
-    "LC_CTYPE",
-)
-"""The only environment variables that containers inherit from this process. Other variables may hold credentials."""
 
 
 class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
@@ -43,26 +40,22 @@ class MountableImageService(ImageService, ImageRootfsProvider, Protocol):
 
 
 class HostImageService:
-    """An image service that uses the host's file system in place of the images that match ``rules``."""
+    """An image service that uses the host's file system in place of the images whose rule is a host image."""
 
     def __init__(
         self,
-        rules: Sequence[HostImageRule],
+        rules: Sequence[ImageRule],
         others: MountableImageService,
-        has_program: Callable[[str], object] = lambda _: False,
     ) -> None:
         self._rules = rules
         self._others = others
         """The image service for all other images."""
-        self._has_program = has_program
-        """If this returns true for an image, ``rules`` do not apply to that image."""
-        self._environment = tuple(
-            f"{name}={value}" for name, value in host_image_environment(os.environ).items()
-        )
+        self._environment = dict(os.environ)
         self._working_dir = str(Path.cwd())
 
     def _find_host_image(self, name: str) -> Image | None:
-        if find_host_image(self._rules, name) is None or self._has_program(name):
+        rule = find_image_rule(self._rules, name)
+        if rule is None or not rule.host_image:
             return None
         return Image(id=PREFIX + name)
 
@@ -83,46 +76,42 @@ class HostImageService:
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         name = image_id.removeprefix(PREFIX)
-        rule = None if name == image_id else find_host_image(self._rules, name)
+        rule = None if name == image_id else find_image_rule(self._rules, name)
         if rule is None:
             return await self._others.acquire_rootfs(image_id, holder)
         if "/" in holder:
             raise RuntimeServiceError(f"{name} is a host image, which can't be mounted as a volume")
-        config = ImageConfig(entrypoint=rule.entrypoint, env=self._environment, working_dir=self._working_dir)
+        # With the user's HOME, clients would find ~/.kube/config and prefer it to the pod's service account.
+        variables = build_base_environment(rule, self._environment) | {"HOME": host_root.HOME}
+        if rule.app:
+            variables |= build_import_path_variable()
+        env = tuple(f"{name}={value}" for name, value in variables.items())
+        config = ImageConfig(env=env, working_dir=rule.directory or self._working_dir)
         return ImageRoot(config, (HOST,))
+
+    def apply_rule(self, config: ContainerConfig) -> ContainerConfig:
+        """Adds the entry point and the variables of a host image's rule. Raises RuntimeServiceError."""
+        rule = find_image_rule(self._rules, config.image_ref.removeprefix(PREFIX))
+        assert rule is not None
+        entry_point, variables = adapt_to_container(rule, config)
+        if not (config.command or config.args or entry_point):
+            raise RuntimeServiceError(
+                f"no command specified: give the container a command, or add one to the rule for {rule.image}"
+            )
+        envs = tuple((dict(config.envs) | variables).items())
+        return replace(config, command=config.command or tuple(entry_point), envs=envs)
 
     async def release_container_rootfs(self, holder: str) -> None:
         await self._others.release_container_rootfs(holder)
-
-
-def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a container that uses the host's file system."""
-    variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
-    path = variables.get("PATH", os.defpath).split(os.pathsep)
-    # Prefer the user's active virtualenv. This process may run in a private one that pipx created.
-    if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
-        variables["VIRTUAL_ENV"] = virtual
-    elif site.ENABLE_USER_SITE:
-        # Set PYTHONUSERBASE, because Python would otherwise derive it from HOME, which is overridden below.
-        variables["PYTHONUSERBASE"] = site.getuserbase()
-    programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
-    variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))
-    # Override HOME. Otherwise, Kubernetes clients in the pod would find the user's ~/.kube/config and prefer
-    # it to the pod's service account.
-    return variables | {"HOME": host_root.HOME}
 
 
 async def mount_host_rootfs(
     machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig, image: ImageConfig
 ) -> None:
     """Mounts the host's files at the bundle's ``rootfs`` directory. Raises RuntimeServiceError."""
-    if not (config.command or config.args or image.entrypoint):
-        raise RuntimeServiceError(
-            "no command specified: give the container a command, or give its host image an entry point "
-            f"with --host-image '{config.image}=COMMAND'"
-        )
     variables = dict(entry.split("=", 1) for entry in image.env)
-    places = (variables.get(name, "").split(os.pathsep) for name in ("PATH", "PYTHONPATH", "PYTHONUSERBASE"))
+    names = ("PATH", "PYTHONPATH", "PYTHONUSERBASE", IMPORT_PATH_VARIABLE)
+    places = (variables.get(name, "").split(os.pathsep) for name in names)
     python = Path(variables["PATH"].partition(os.pathsep)[0], "python3")
     code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
     mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block

@@ -20,6 +20,8 @@ from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
+from kube.cri.programs.control import build_mounts_variable
+from kube.cri.programs.entry_points import adapt_to_container, build_base_environment
 from kube.cri.programs.file_names import is_renamed_file_mount
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
@@ -56,7 +58,7 @@ class HostProgramContainerManager(ContainerManager):
         possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
         possible = replace(possible, mounts=(*_host_disk_mounts(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
-        if not rule.command:
+        if not rule.is_process:
             self._wanted[container_id] = config, rule
         return container_id
 
@@ -137,16 +139,21 @@ def build_program_config(
     rewriter = PortAndPathRewriter((), int, folders)
     own = rewriter.rewrite_environment({name: value for name, value in config.envs if is_safe_env_var(name)})
     arguments = rewriter.rewrite_arguments((*config.command[1:], *config.args))
+    entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
+    if rule.app:
+        arguments = list(config.args)
+        paths = (each.container_path for each in config.mounts)
+        of_rule |= build_mounts_variable(Mount(path, folders.get(path, path)) for path in paths)
     return replace(
         config,
-        command=(*rule.argv, *arguments) if rule.command else SCRIPT,
+        command=(*entry_point, *arguments) if rule.is_process else SCRIPT,
         args=(),
-        working_dir=folder,
-        envs=tuple({**environment, **own, **rule.environment}.items()),
+        working_dir=rule.directory or folder,
+        envs=tuple({**build_base_environment(rule, environment), **own, **of_rule}.items()),
         mounts=tuple(
             replace(mount, container_path=folders.get(mount.container_path, mount.container_path))
             for mount in config.mounts
         ),
-        stdin=config.stdin if rule.command else True,
-        tty=config.tty and bool(rule.command),
+        stdin=config.stdin if rule.is_process else True,
+        tty=config.tty and rule.is_process,
     )

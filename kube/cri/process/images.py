@@ -33,8 +33,8 @@ class HostProgramImageService:
             )
         raise RuntimeServiceError(
             f'failed to resolve reference "{spec.image}": this node runs programs of its host, and has none for the image. '
-            f"Let the host stand in for it with --host-image '{spec.image}', or name a program with "
-            f"kube up --program '{spec.image}=COMMAND'. Cluster has host_images= and programs="
+            f"Name one with kube up --program '{spec.image}=COMMAND', or let the host stand in for the image with "
+            f"--program '{spec.image}=host-image'. Cluster has programs="
         )
 
     async def list_images(self) -> tuple[Image, ...]:

@@ -17,5 +17,5 @@ def make(options: NodeRuntimeOptions) -> NodeRuntime:
     programs = options.programs or HostProgramRunner((), options.clock, lambda: None)
     images: MountableImageService = HostProgramImageService(programs, options.clock)
     if options.host_images:
-        images = HostImageService(options.host_images, images, programs.find_image_rule)
+        images = HostImageService((*programs.rules, *options.host_images), images)
     return oci.OciNode(options, images, RUNTIME, partial(HostProgramContainerManager, programs))

@@ -2,7 +2,8 @@
 
 Without this check, cluster users could forward connections to any service on the host.
 
-The check needs Linux. Other systems forward only the ports that the cluster assigned to the program.
+The check needs Linux. Other systems forward only the ports that the cluster assigned to the program, or reserved
+for a host image.
 """
 
 from collections.abc import Iterator
@@ -12,6 +13,10 @@ from typing import Final
 
 _PROC: Final = Path("/proc")
 _TCP_LISTEN_STATE: Final = "0A"
+
+
+def can_list_listeners() -> bool:
+    return (_PROC / "net" / "tcp").exists()
 
 
 def is_session_listening(session: int, port: int) -> bool:

@@ -2,12 +2,15 @@
 
 import asyncio
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from kube.api.types.core_v1 import Pod, Service
 from kube.api.validation.checks import parse_ip
-from kube.cri.programs.ports import LOOPBACK, PortPool
+from kube.cri.programs.coroutines import PodFunction
+from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
+from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, VirtualProcess
 
 Address = tuple[str, int]
@@ -30,8 +33,11 @@ class PodNetwork:
         self._ports = PortPool()
         self._pods_by_ip: dict[str, list[ProgramPod]] = {}
         """Pods with ``hostNetwork`` share their node's IP."""
+        self._fixed_ports: dict[int, ProgramPod] = {}
+        """The pods whose programs listen on a port of their own choice."""
 
     def add_pod(self, pod: ProgramPod) -> None:
+        pod.added_at = asyncio.get_running_loop().time()
         for ip in pod.ips:
             self._pods_by_ip.setdefault(ip, []).append(pod)
 
@@ -40,11 +46,16 @@ class PodNetwork:
             self._pods_by_ip[ip].remove(pod)
             if not self._pods_by_ip[ip]:
                 del self._pods_by_ip[ip]
+        self._fixed_ports = {port: owner for port, owner in self._fixed_ports.items() if owner is not pod}
         while pod.host_ports:
             self._ports.release(pod.host_ports.popitem()[1])
 
     def cut_power(self, pod_uid: str) -> None:
         """Called when a pod's node loses power, before its programs are killed."""
+
+    def find_function(self, rule: ImageRule) -> PodFunction | None:
+        """Returns what runs on the event loop for a rule, or None if it needs a process. Raises RuntimeServiceError."""
+        return rule.run
 
     def create_process(self, pod: ProgramPod, container: str) -> VirtualProcess | None:  # noqa: ARG002  # for subclasses
         return None
@@ -69,6 +80,19 @@ class PodNetwork:
             pod.host_ports[port] = self._ports.allocate()
         return pod.host_ports[port]
 
+    def reserve_fixed_port(self, pod: ProgramPod, port: int) -> bool:
+        """Notes that the pod's program may listen on this very port of the host. Returns whether that is free."""
+        if port not in self._fixed_ports and not has_listener(port):
+            self._fixed_ports[port] = pod
+        return self._fixed_ports.get(port) is pod
+
+    def abandon_leaked_ports(self, pod: ProgramPod, exited: ContainerProcessOrTask) -> None:
+        """A coroutine can exit with its server open. Its next start then gets another port."""
+        others = {port for each in pod.programs.values() for port in each.requested_ports}
+        for port in sorted((exited.requested_ports - others) & pod.host_ports.keys()):
+            if has_listener(pod.host_ports[port]):
+                self._ports.release(pod.host_ports.pop(port))
+
     async def find_backend(self, pod: ProgramPod, port: int) -> Backend | None:
         programs = [each for each in pod.programs.values() if each.is_alive]
         # A sidecar may have requested the port only to connect to it.
@@ -87,6 +111,16 @@ class PodNetwork:
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address | None:  # noqa: ARG002  # for subclasses
         """Returns the address of a Service's TCP port for the pod's environment variables, if there is one."""
         return None
+
+    async def open_peer_directory(self, pod: ProgramPod) -> PeerDirectory:  # noqa: ARG002  # for subclasses
+        return PeerDirectory()
+
+    async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:
+        """Waits briefly for Services that may be in the same manifests as a new pod."""
+
+    async def wait_for_any_name(self, pod: ProgramPod, names: Collection[str]) -> str:  # noqa: ARG002  # for subclasses
+        """Returns one of the names as soon as cluster DNS knows it, which may be never."""
+        return await asyncio.Future[str]()
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:  # noqa: ARG002  # for subclasses
         """Describes what this network does not do for a pod. Raises ApiError."""
@@ -111,6 +145,24 @@ def check_address(name: object, port: object) -> None:
         raise TypeError(f'the name is a string, such as "web", not {name!r}')
     if not re.fullmatch(r"[\w.-]{1,254}", name) and parse_ip(name) is None:
         raise ValueError(f'{name!r} is not a host name: pass one such as "web" or "web.NAMESPACE"')
+
+
+def find_target_ports(service: Service, pod: Pod) -> dict[int, int]:
+    """Maps a Service's TCP ports to those of the pod. The result is empty unless the Service selects the pod."""
+    selector = service.spec.selector
+    if service.metadata.namespace != pod.metadata.namespace or not selector:
+        return {}
+    if not selector.items() <= pod.metadata.labels.items():
+        return {}
+    named: dict[object, int] = {
+        port.name: port.container_port for each in pod.spec.containers for port in each.ports
+    }
+    targets = {
+        each.port: named.get(each.target_port, each.target_port)
+        for each in service.spec.ports
+        if each.protocol == "TCP"
+    }
+    return {port: target for port, target in targets.items() if isinstance(target, int)}
 
 
 def to_pod_port(pod: ProgramPod, port: int) -> int:

@@ -53,6 +53,19 @@ class PortPool:
         )
 
 
+def has_listener(port: int) -> bool:
+    """Returns whether a server has the port, or this user may not use it. Closed connections don't count."""
+    for host in (LOOPBACK, ""):
+        with socket.socket() as probe:
+            if os.name != "nt":  # there, the option would allow any bind
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind((host, port))
+            except OSError:
+                return True
+    return False
+
+
 def _is_unused(port: int) -> bool:
     for host in (LOOPBACK, ""):  # on Windows, these two addresses don't conflict
         bound = _try_bind(host, port)

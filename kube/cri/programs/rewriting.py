@@ -47,6 +47,9 @@ class PortAndPathRewriter:
         self._folders = folders
         self._paths = _paths_pattern(tuple(sorted(folders, key=len, reverse=True)))
 
+    def with_port(self, port: Callable[[int], int]) -> "PortAndPathRewriter":
+        return PortAndPathRewriter(self._declared, port, self._folders)
+
     def rewrite_arguments(self, arguments: Sequence[str]) -> list[str]:
         rewritten = []
         for previous, text in zip(("", *arguments), arguments, strict=False):
@@ -61,7 +64,8 @@ class PortAndPathRewriter:
             value = given
             if not _is_port_of_other_host(name, variables):
                 value = self._rewrite_ports(value, name)
-            if not _URL_PATH_NAME_PATTERN.search(name):
+            is_relative_url = name.upper().endswith("URL") and value.startswith("/")
+            if not is_relative_url and not _URL_PATH_NAME_PATTERN.search(name):
                 value = self._rewrite_paths(value, skip_prose=True)
             rewritten[self._rewrite_env_name(name)] = value
         return rewritten

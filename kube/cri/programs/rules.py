@@ -4,12 +4,12 @@ import os
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
+from msgspec.structs import force_setattr
 
 from kube.api.helpers.images import parse_image_name
-from kube.apimachinery import config_files
 from kube.apimachinery.arguments import coerce_fields
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
@@ -18,21 +18,19 @@ from kube.base.shell import split_command
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
-_ADDRESS: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
+ADDRESS_PATTERN: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
+APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\(\))?")
+
+ProgramKind = Literal["coroutine", "module", "image", "command"]
+"""Decides which fields of a pod have an effect. An address counts as a command."""
 
 
 class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Specifies the program that runs for an image's pods, in exactly one of the fields ``command``, ``run``
-    and ``address``.
+    """Specifies the program that runs for an image's pods, in one of the fields ``app``, ``command``, ``run``
+    and ``address``. Raises ValueError for an invalid rule.
 
-    ``image`` is an image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any
-    text.
-
-    ``image`` may also be a program reference, such as ``host:///usr/bin/date`` or ``python://shop.app:*``.
-    Such a rule needs no other fields. It allows pods to use matching references as their image (see
-    ``kube.cri.programs.references``).
-
-    Raises ValueError for an invalid rule.
+    With the runtime ``process``, ``image`` may also be a reference such as ``host:///usr/bin/date`` or
+    ``python://shop.app:*``. Such a rule has no other fields, and allows pods to use the reference as their image.
     """
 
     image: str
@@ -48,22 +46,66 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     ports forward to it.
     """
     environment: Mapping[str, str] = EMPTY_MAP
-    """Environment variables for the program, which override the pod's."""
+    """Environment variables that override the pod's. ``$(NAME)`` is one of the pod's variables, and
+    ``$(POD_PORT_80)`` is the port that serves the pod's port 80.
+    """
+    app: str = ""
+    """The ``MODULE:NAME`` of an ASGI, WSGI or aiohttp application, or of a coroutine function that takes a
+    ``PodProgram``. Each container is a process of ``kube program``.
+    """
+    host_image: bool = False
+    """Whether this machine stands in for the image, with ``app`` or ``command`` as its entry point. A pod's
+    ``command``, exec probes and hooks then run, so **anyone who can create such a pod can run anything here**.
+    """
+    directory: str = ""
+    """The working directory of the process. The default is that of the cluster."""
+    venv: str = ""
+    """The virtual environment of the process."""
 
     def __post_init__(self) -> None:
         coerce_fields(self, command=_to_words)
         if not self.image:
             raise ValueError("a rule needs an image")
-        answers = bool(self.command) + (self.run is not None) + bool(self.address)
+        self._check_program()
+        for name in ("directory", "venv"):
+            if path := getattr(self, name):
+                force_setattr(self, name, str(expand_path(path).absolute()))
+
+    def _check_program(self) -> None:
+        try:
+            programs = sum(map(bool, (self.argv, self.run is not None, self.address, self.app)))
+        except ValueError as error:
+            raise ValueError(f"the command for {self.image} can't be parsed: {error}") from None
         if self.is_host_or_python_reference:
-            if answers:
+            if programs or self.host_image:
                 raise ValueError(f"{self.image} already names a program, so its rule can't specify one")
-        elif answers != 1:
-            raise ValueError(f"the rule for {self.image} needs a command or an address")
-        if self.address and _ADDRESS.fullmatch(self.address) is None:
+        elif programs > 1 or not (programs or self.host_image):
+            raise ValueError(
+                f"the rule for {self.image} needs a command or an address or an app, and only one"
+            )
+        if (self.run is not None or self.address) and (self.host_image or self.directory or self.venv):
+            raise ValueError(
+                f"the rule for {self.image} starts no process, so it can't be a host image, or have a directory or a venv"
+            )
+        if self.address and ADDRESS_PATTERN.fullmatch(self.address) is None:
             raise ValueError(
                 f"the address for {self.image} is HOST:PORT, as 127.0.0.1:9443, not {self.address}"
             )
+        if self.app and APP_PATTERN.fullmatch(self.app) is None:
+            raise ValueError(f"the app for {self.image} is MODULE:NAME, as shop.main:app, not {self.app}")
+
+    @property
+    def kind(self) -> ProgramKind:
+        if self.host_image:
+            return "image"
+        if self.run is not None:
+            return "coroutine"
+        return "module" if self.app else "command"
+
+    @property
+    def is_process(self) -> bool:
+        """Whether each container is a process of the host, on real time."""
+        return bool(self.command or self.app or self.host_image)
 
     @property
     def argv(self) -> list[str]:
@@ -102,6 +144,8 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
     for rule in rules:
         if any(matches_wildcard(rule.image, name) for name in image_name_variants(image)):
             return rule
+        if rule.host_image and matches_any_spelling(rule.image, image):
+            return rule
     return None
 
 
@@ -129,6 +173,15 @@ def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
     return find_image_rule(rules, image) is not None
 
 
+def matches_any_spelling(pattern: str, image: str) -> bool:
+    """Also tries the short names of an image on Docker Hub: ``python`` matches ``docker.io/library/python``."""
+    return any(
+        matches_wildcard(pattern, name.removeprefix(prefix))
+        for name in image_name_variants(image)
+        for prefix in ("", "docker.io/", "docker.io/library/")
+    )
+
+
 @memoize(1024)
 def image_name_variants(image: str) -> tuple[str, ...]:
     """Returns an image's name as written and fully qualified, each with and without the tag."""
@@ -139,46 +192,3 @@ def image_name_variants(image: str) -> tuple[str, ...]:
     if name.tag:
         short = short.removesuffix(f":{name.tag}")
     return (image, short, name.repository, f"{name.repository}:{name.tag}")
-
-
-def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
-    """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises ValueError."""
-    return tuple(
-        each.to_image_rule()
-        for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_ImageRuleInFile])
-    )
-
-
-class _ImageRuleInFile(msgspec.Struct):
-    """An ImageRule as written in a configuration file. It lacks the ``run`` field, because a file can't hold
-    a Python function.
-    """
-
-    image: str
-    command: list[str] | str = ""
-    address: str = ""
-    environment: dict[str, str] = {}
-
-    def __post_init__(self) -> None:
-        if "\xa0" in self.command:
-            raise config_files.FieldError("command", "it has a no-break space: type a plain one")
-        self.to_image_rule()  # validate now, so that errors include the line number
-
-    def to_image_rule(self) -> ImageRule:
-        return ImageRule(
-            image=self.image, command=self.command, address=self.address, environment=self.environment
-        )
-
-
-def parse_rule_shorthand(text: str) -> ImageRule:
-    """Parses ``IMAGE=COMMAND``, ``IMAGE=HOST:PORT``, ``host://PROGRAM`` or ``python://MODULE:FUNCTION``.
-    Raises ValueError.
-    """
-    if text.startswith((HOST, PYTHON_SCHEME)):
-        return ImageRule(image=text)
-    image, _, answer = text.partition("=")
-    if not image or not answer.strip():
-        raise ValueError(f"a rule is IMAGE=COMMAND or IMAGE=HOST:PORT, not {text}")
-    if _ADDRESS.fullmatch(answer):
-        return ImageRule(image=image, address=answer)
-    return ImageRule(image=image, command=answer)

@@ -3,8 +3,8 @@
 import asyncio
 import os
 import signal
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import ExitStack, suppress
 from typing import Final, Protocol
 
 from msgspec import Struct, field
@@ -15,11 +15,13 @@ from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.pids import kill_group
 from kube.cri.interface import ContainerConfig
-from kube.cri.programs.listeners import is_session_listening
-from kube.cri.programs.log import HostProgramContainerLog
+from kube.cri.programs.listeners import can_list_listeners, is_session_listening
+from kube.cri.programs.log import HostProgramContainerLog, Stream
 
 _KILL_SECONDS: Final = 5.0
 """The seconds to wait for a killed process."""
+
+CopyOutput = Callable[[asyncio.StreamReader, Stream], Awaitable[None]]
 
 
 class IncomingConnection(Protocol):
@@ -45,6 +47,8 @@ class ContainerProcessOrTask:
         self.exit_code: int | None = None
         self.is_stopping = False
         self.is_killed = False
+        self.is_interrupted = False
+        """Whether the node has stopped the program in order to start it again."""
         self.task: asyncio.Task[None]
         self.pid = 0
         """The program's PID and process group ID, or 0 for a coroutine."""
@@ -53,6 +57,13 @@ class ContainerProcessOrTask:
         """The pod's ports for which this program was given a host port."""
         self.connections: dict[IncomingConnection, None] = {}
         """The connections that Services have forwarded to the program. They end with it."""
+        self.fixed_ports: set[int] = set()
+        """The ports that a host image keeps on the host, which were free at its start."""
+        self.execute: Callable[[Sequence[str], CopyOutput], Awaitable[int]] | None = None
+        """Runs a further command in a host image, and returns its exit code. Raises RuntimeServiceError."""
+        self.resources = ExitStack()
+        """What is released when the program exits."""
+        self._termination: asyncio.Event | None = None
         self._tasks = tasks
         self._open: set[int] = set()
         self._adopted = 0
@@ -72,16 +83,27 @@ class ContainerProcessOrTask:
         session = self.pid or self._adopted
         if self.exit_code is not None or not session:
             return False
+        if port in self.fixed_ports and not can_list_listeners():
+            return True
         # Use a thread, because scanning all host processes would block the event loop.
         if port not in self._open and await run_in_thread(lambda: is_session_listening(session, port)):
             self._open.add(port)
         return port in self._open
 
+    async def wait_for_termination(self) -> None:
+        """Replaces SIGTERM for a process that asks for this."""
+        if self._termination is None:
+            self._termination = asyncio.Event()
+            self.resources.callback(self._termination.set)
+        await self._termination.wait()
+
     def terminate(self) -> None:
         """Sends SIGTERM to the process. A coroutine is cancelled, but only once, so that it can clean up."""
         if self.exit_code is not None:
             return
-        if self.pid:
+        if self._termination is not None:
+            self._termination.set()
+        elif self.pid:
             with suppress(OSError):
                 os.kill(self.pid, signal.SIGTERM)
         elif not self.is_stopping:
@@ -133,9 +155,22 @@ class ProgramPod(Struct, eq=False):
     ips: tuple[str, ...] = ()
     target: tuple[str, int] | None = None
     """The address of a program that is already running, if an image rule names one."""
+    target_ports: frozenset[int] = frozenset()
+    """The ports to which Services send this pod's traffic. The pod need not declare them."""
+    record_event: Callable[[str, str, str, bool], None] = lambda *_: None
+    """Takes a container's name, a reason, a message, and whether it is a warning."""
     stop_gracefully: Callable[[float], Awaitable[None]] | None = None
     """Runs the preStop hooks and stops the containers, within the given number of seconds."""
     host_ports: dict[int, int] = field(default_factory=dict)
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
     """The running programs, by container name."""
+    added_at: float = 0.0
+    """The event loop's time when the pod joined the network."""
+
+    @property
+    def declared_ports(self) -> list[int]:
+        containers = (
+            () if self.spec is None else (*self.spec.spec.init_containers, *self.spec.spec.containers)
+        )
+        return [port.container_port for each in containers for port in each.ports]

@@ -1,16 +1,21 @@
-"""Interprets the exec probes and hooks of containers with programs. Running them would let pods run any
-command on the host.
+"""The exec probes and hooks of containers with programs. Those of host images run. Others are only interpreted,
+because running them would let pods run any command on the host.
 """
 
+import asyncio
 import re
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 
 from kube.base.clock import Clock
-from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError
+from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError, RuntimeServiceError
 from kube.cri.programs.context import MountedPaths
+from kube.cri.programs.log import Stream
+from kube.cri.programs.running import CopyOutput
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, CommandEffects, simulate_command
 
+_MAX_OUTPUT_BYTES: Final = 10 * 1024
+_NOT_FOUND_EXIT_CODE: Final = 127
 _FILE_TEST_PATTERN: Final = re.compile(
     r"(?:[\w/]*sh -c )?(?:/[\w/]+/)?(?:cat|ls|stat|(?:test|\[) -[efr]) ((?:/\.?[\w-][\w.-]*)+)(?: \])?"
 )
@@ -51,3 +56,23 @@ def _has_file(container: ContainerConfig, path: str) -> bool:
         return MountedPaths(container).resolve(path).exists()
     except KeyError:
         return False
+
+
+async def run_command(
+    execute: Callable[[CopyOutput], Awaitable[int]], timeout_seconds: float
+) -> ExecSyncResponse:
+    """Raises ExecTimeoutError."""
+    output = {"stdout": b"", "stderr": b""}
+
+    async def collect(reader: asyncio.StreamReader, name: Stream) -> None:
+        while data := await reader.read(_MAX_OUTPUT_BYTES):
+            output[name] = (output[name] + data)[:_MAX_OUTPUT_BYTES]
+
+    try:
+        async with asyncio.timeout(timeout_seconds or None):
+            code = await execute(collect)
+    except TimeoutError:
+        raise ExecTimeoutError("the command timed out") from None
+    except RuntimeServiceError as error:
+        return ExecSyncResponse(stderr=str(error).encode(), exit_code=_NOT_FOUND_EXIT_CODE)
+    return ExecSyncResponse(output["stdout"], output["stderr"], code)

@@ -36,7 +36,6 @@ from kube.cri.interface import (
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
-    COROUTINE_ID_PREFIX,
     PROGRAM_ID_PREFIX,
     UNSCRIPTED,
     BehaviourError,
@@ -233,9 +232,7 @@ class SimulatedRuntime:
         default = self._get_default_behaviour(config)
         behaviour = self._resolve_behaviour(pod, config, default)
         rule = None if self._programs is None else self._programs.find_image_rule(config.image)
-        prefix = ""
-        if rule is not None:
-            prefix = PROGRAM_ID_PREFIX if rule.run is None else COROUTINE_ID_PREFIX
+        prefix = "" if rule is None else f"{PROGRAM_ID_PREFIX}{rule.kind}-"
         status = ContainerStatus(
             id=f"{prefix}{self._rng.getrandbits(256):064x}",
             name=config.name,
@@ -412,8 +409,11 @@ class SimulatedRuntime:
         )
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
-        """Interprets the simple commands of a container with a program. Any other command succeeds."""
-        config = self.get_container(container_id).config
+        """Runs the command in a host image, and interprets it for other programs. Without a program, it succeeds."""
+        container = self.get_container(container_id)
+        config = container.config
+        if container.program is not None and container.program.execute is not None:
+            return await exec_commands.run_command(partial(container.program.execute, cmd), timeout)
         if config is None:
             return ExecSyncResponse()
         return await exec_commands.interpret_command(tuple(cmd), config, timeout, self._clock)

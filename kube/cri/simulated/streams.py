@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
+from kube.cri.interface import RuntimeServiceError
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.streaming import ContainerLog, Terminal
 
@@ -44,7 +45,14 @@ class SimulatedStreams:
         )
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
-        answers = self._runtime.get_container(container_id).behaviour.exec
+        container = self._runtime.get_container(container_id)
+        if container.program is not None and container.program.execute is not None:
+            if terminal.has_stdin:
+                raise RuntimeServiceError(
+                    "a host image on a simulated node takes no input: leave out -i and -t"
+                )
+            return await container.program.execute(command, partial(_copy_to_terminal, terminal))
+        answers = container.behaviour.exec
         return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
 
     def close_pod_ports(self, pod_uid: str) -> None:
@@ -63,3 +71,8 @@ class SimulatedStreams:
             number = max(number, log.available_line_range().start)
             await terminal.write(log.read_line(number).text)
             number += 1
+
+
+async def _copy_to_terminal(terminal: Terminal, reader: asyncio.StreamReader, stream: str) -> None:
+    while data := await reader.read(1 << 16):
+        await terminal.write(data, error=stream == "stderr")

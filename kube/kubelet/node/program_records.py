@@ -13,9 +13,8 @@ from kube.api.types.node_v1 import RuntimeClass
 from kube.apimachinery.errors import ApiError, ignoring_errors, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.typed import TypedClient
-from kube.cri.programs.rules import ImageRule, has_rule, image_name_variants
+from kube.cri.programs.rules import ImageRule, has_rule, matches_any_spelling
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
-from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
 
 _KEY: Final = "kube-actors.dev/program"
@@ -73,11 +72,7 @@ class ProgramRecords:
             raise
         if not is_simulated:
             records.pop(_REQUIRED, None)
-        names = [
-            name
-            for name, pattern in records.items()
-            if any(matches_wildcard(pattern, each) for each in image_name_variants(image))
-        ]
+        names = [name for name, pattern in records.items() if matches_any_spelling(pattern, image)]
         if not names:
             return ""
         return (

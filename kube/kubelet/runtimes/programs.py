@@ -10,11 +10,14 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.client.typed import TypedClient
 from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
+from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
+from kube.cri.programs.network import find_target_ports
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.simulated.runtime import SimulatedRuntime
+from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.containers.network import kernel_hostname
@@ -60,8 +63,15 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         uid = pod.metadata.uid
         if uid not in self._programs.pods:
             stop = partial(self._stop_gracefully, pod)
-            self._programs.add_pod(ProgramPod(uid, pod.metadata.namespace, pod, ips, stop_gracefully=stop))
+            record = partial(self._record_event, pod)
+            self._programs.add_pod(
+                ProgramPod(uid, pod.metadata.namespace, pod, ips, record_event=record, stop_gracefully=stop)
+            )
         return self._programs.pods[uid]
+
+    def _record_event(self, pod: Pod, container: str, reason: str, message: str, is_warning: bool) -> None:
+        record = self._node.record_warning if is_warning else self._node.record_event
+        record(events.pod_reference(pod, events.container_field_path(pod.spec, container)), reason, message)
 
     async def _stop_gracefully(self, pod: Pod, max_seconds: float) -> None:
         seconds = min(pod.spec.termination_grace_period_seconds or 0, max_seconds)
@@ -89,9 +99,11 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         program_pod = self._ensure_program_pod(pod, facts.pod_ips)
         if rule.address:
             program_pod.target = rule.target
+        if rule.is_process:
+            program_pod.target_ports = await self._list_target_ports(pod)
         gaps = await self._list_cluster_gaps(pod)
         services = await self._list_linked_services(pod)
-        if not rule.command and len(services) > MAX_SERVICE_LINKS:
+        if not rule.is_process and len(services) > MAX_SERVICE_LINKS:
             services = ()
             gaps.append(
                 f"there are no variables for Services, because the namespace has more than {MAX_SERVICE_LINKS}: "
@@ -104,6 +116,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
             defaults={"HOSTNAME": kernel_hostname(pod, self._node.config.cluster_domain)},
             services=self._build_service_env_vars(program_pod, services),
         )
+        check_references(rule, dict(config.envs))
         await self._unsupported.report(pod, gaps)
         config = symlink_renamed_file_mounts(
             config, self._programs.directories.ensure_pod_dir(pod.metadata.uid)
@@ -122,6 +135,10 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
                 for name in volumes
             ),
         ]
+
+    async def _list_target_ports(self, pod: Pod) -> frozenset[int]:
+        services = await self._client.list(Service, namespace=pod.metadata.namespace)
+        return frozenset(port for each in services for port in find_target_ports(each, pod).values())
 
     async def _list_linked_services(self, pod: Pod) -> Sequence[Service]:
         if pod.spec.enable_service_links is False:

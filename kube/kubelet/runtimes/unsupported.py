@@ -1,6 +1,6 @@
 """Lists the fields of a pod that have no effect on a coroutine or a host program. Does no I/O."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from kube.api.types.core_v1 import (
@@ -14,6 +14,7 @@ from kube.api.types.core_v1 import (
     SecurityContext,
     Volume,
 )
+from kube.cri.programs.rules import ProgramKind
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.container import all_containers
 from kube.kubelet.volumes.files import mount_path
@@ -22,19 +23,18 @@ from kube.kubelet.volumes.plugins.projected import has_projected_files
 _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 
 
-def list_unsupported_fields(pod: Pod, programs: Collection[str], coroutines: Collection[str]) -> list[str]:
-    """Describes a pod on a simulated node. ``programs`` names its containers that have a program, and
-    ``coroutines`` those of them whose program is a coroutine.
-    """
+def list_unsupported_fields(pod: Pod, programs: Mapping[str, ProgramKind]) -> list[str]:
+    """Describes a pod on a simulated node. ``programs`` has its containers that run a program, by name."""
     found = list(iter_ignored_pod_fields(pod.spec))
     for container in all_containers(pod.spec):
         if container.name not in programs:
             found.append(f"the container {container.name} has no program, and is only simulated")
             continue
+        kind = programs[container.name]
         gaps = (
-            *iter_ignored_process_fields(container, is_coroutine=container.name in coroutines),
+            *iter_ignored_process_fields(container, kind),
             *_iter_port_gaps(container),
-            *_iter_handler_gaps(container),
+            *_iter_handler_gaps(container, kind),
             *_iter_mount_gaps(pod.spec, container),
         )
         found += (f"in {container.name}, {each}" for each in gaps)
@@ -61,18 +61,29 @@ def iter_ignored_pod_fields(spec: PodSpec) -> Iterator[str]:
     return (f"{name} has no effect" for name, is_set in fields.items() if is_set)
 
 
-def iter_ignored_process_fields(container: Container, *, is_coroutine: bool) -> Iterator[str]:
+def iter_ignored_command(container: Container, kind: ProgramKind) -> Iterator[str]:
+    if container.command and "kube program " not in " ".join(container.command):
+        if kind == "coroutine":
+            yield "command has no effect"
+        elif kind == "module":
+            yield "command has no effect unless the rule is a host image"
+
+
+def iter_ignored_process_fields(container: Container, kind: ProgramKind) -> Iterator[str]:
+    yield from iter_ignored_command(container, kind)
+    is_mounted = any(
+        f"{container.working_dir}/".startswith(f"{mount_path(each)}/") for each in container.volume_mounts
+    )
     fields = {
-        "command": is_coroutine and container.command and "kube program " not in " ".join(container.command),
         "securityContext": container.security_context not in (None, SecurityContext()),
         "resources.limits": container.resources.limits,
-        "workingDir": container.working_dir,
+        "workingDir": container.working_dir and not (kind == "image" and is_mounted),
         "stdin": container.stdin,
         "tty": container.tty,
         "volumeDevices": container.volume_devices,
         "stopSignal": container.lifecycle is not None and container.lifecycle.stop_signal,
     }
-    return (f"{name} has no effect" for name, is_set in fields.items() if is_set)
+    yield from (f"{name} has no effect" for name, is_set in fields.items() if is_set)
 
 
 def _iter_port_gaps(container: Container) -> Iterator[str]:
@@ -83,7 +94,7 @@ def _iter_port_gaps(container: Container) -> Iterator[str]:
             yield f"the hostPort {port.host_port} is not opened"
 
 
-def _iter_handler_gaps(container: Container) -> Iterator[str]:
+def _iter_handler_gaps(container: Container, kind: ProgramKind) -> Iterator[str]:
     lifecycle = container.lifecycle or Lifecycle()
     handlers: dict[str, Probe | LifecycleHandler | None] = {
         "startupProbe": container.startup_probe,
@@ -96,7 +107,11 @@ def _iter_handler_gaps(container: Container) -> Iterator[str]:
     for name, handler in handlers.items():
         if handler is None:
             continue
-        if handler.exec is not None and parse_command(handler.exec.command, paths) is None:
+        if (
+            handler.exec is not None
+            and kind != "image"
+            and parse_command(handler.exec.command, paths) is None
+        ):
             yield f"the command of {name} is not run, and counts as a success"
         action = handler.http_get or handler.tcp_socket
         if action is not None and action.host not in _OWN_HOSTS:

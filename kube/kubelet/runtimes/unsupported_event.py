@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from kube.api.types.core_v1 import ConfigMap, Container, Pod, Secret
 from kube.cri.programs.rewriting import is_safe_env_var
+from kube.cri.programs.rules import ProgramKind
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet import events
 from kube.kubelet.container import all_containers
@@ -34,27 +35,27 @@ class UnsupportedFieldReporter:
 
     async def _list_unsupported(self, pod: Pod) -> list[str]:
         found: list[str] = []
-        programs: list[str] = []
-        coroutines: dict[str, Container] = {}
+        programs: dict[str, ProgramKind] = {}
         for container in all_containers(pod.spec):
             rule = self._programs.find_image_rule(container.image)
             if rule is None:
                 continue
-            programs.append(container.name)
-            if rule.run is not None:
-                coroutines[container.name] = container
-            elif rule.command and (dropped := await self._list_dropped_variables(pod, container)):
+            programs[container.name] = rule.kind
+            is_restricted = rule.is_process and not rule.host_image
+            if is_restricted and (dropped := await self._list_dropped_variables(pod, container)):
                 found.append(
                     f"in {container.name}, {', '.join(dropped)} can be set only by the image rule's environment, "
                     "to protect the host"
                 )
+            if self._has_containers:
+                list_gaps = (
+                    unsupported.iter_ignored_process_fields if rule.run else unsupported.iter_ignored_command
+                )
+                found += (f"in {container.name}, {each}" for each in list_gaps(container, rule.kind))
         if not self._has_containers:
-            found += unsupported.list_unsupported_fields(pod, programs, coroutines)
-        elif coroutines:
+            found += unsupported.list_unsupported_fields(pod, programs)
+        elif "coroutine" in programs.values():
             found += unsupported.iter_ignored_pod_fields(pod.spec)
-            for name, container in coroutines.items():
-                fields = unsupported.iter_ignored_process_fields(container, is_coroutine=True)
-                found += (f"in {name}, {each}" for each in fields)
         return found
 
     async def _list_dropped_variables(self, pod: Pod, container: Container) -> list[str]:

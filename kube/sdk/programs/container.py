@@ -1,21 +1,56 @@
-"""Runs a pod's coroutine as the main process of a real container."""
+"""Runs ``kube program``: the main process of a real container, or of a container on a simulated node."""
 
 import asyncio
+import json
 import os
 import signal
 import socket
 import sys
+import threading
+import traceback
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import cache, partial
 from pathlib import Path
+from typing import TYPE_CHECKING, NoReturn
 
+from msgspec.structs import replace
+
+from kube.base.sources import SourceError
 from kube.client.kubeconfig.in_cluster import find_pod_namespace
-from kube.cri.programs.context import ContainerContext
+from kube.cri.interface import ContainerConfig, Mount
+from kube.cri.programs.context import ContainerContext, MountedPaths
+from kube.cri.programs.control import CONTROL_VARIABLE, MOUNTS_VARIABLE, ControlClient
 from kube.cri.programs.coroutines import TERMINATED_EXIT_CODE, PodFunction, run_to_exit_code
 from kube.cri.programs.log import Stream
-from kube.sdk.programs.program import PodProgram
+from kube.cri.programs.ports import LOOPBACK
+from kube.sdk.programs.entry_point import load_entry_point
+from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
+
+if TYPE_CHECKING:
+    from kube.sdk.client import Client
 
 
-async def run_in_container(run: PodFunction, args: Sequence[str]) -> int:
+def run_program(target: str, args: Sequence[str]) -> NoReturn:
+    # A container's first process ignores a signal that has no handler, and the imports take a while.
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(TERMINATED_EXIT_CODE))
+    try:
+        function = load_entry_point(target)
+    except SourceError as error:
+        _print_traceback_of_module(error.__cause__)
+        sys.exit(f"Error: {error}")
+    sys.exit(asyncio.run(_run_until_exit(function, args)))
+
+
+def _print_traceback_of_module(error: BaseException | None) -> None:
+    frames = None if error is None else error.__traceback__
+    while frames is not None and frames.tb_frame.f_code.co_name != "<module>":
+        frames = frames.tb_next
+    if frames is not None:
+        traceback.print_exception(None, error, frames)
+
+
+async def _run_until_exit(run: PodFunction, args: Sequence[str]) -> int:
     """Returns the exit code. The first SIGTERM cancels the coroutine."""
     task = asyncio.current_task()
     assert task is not None
@@ -28,7 +63,7 @@ async def run_in_container(run: PodFunction, args: Sequence[str]) -> int:
     signal.signal(signal.SIGTERM, terminate)
     context = _build_context(args)
     try:
-        return await run_to_exit_code(run, PodProgram(context), _write_log)
+        return await run_to_exit_code(run, PodProgram(context, _connect), _write_log)
     except asyncio.CancelledError:
         return TERMINATED_EXIT_CODE
     finally:
@@ -38,7 +73,7 @@ async def run_in_container(run: PodFunction, args: Sequence[str]) -> int:
 
 def _build_context(args: Sequence[str]) -> ContainerContext:
     variables = dict(os.environ)
-    return ContainerContext(
+    context = ContainerContext(
         name=variables.get("POD_NAME") or socket.gethostname(),
         namespace=find_pod_namespace(variables),
         container=variables.get("CONTAINER_NAME", ""),
@@ -50,6 +85,44 @@ def _build_context(args: Sequence[str]) -> ContainerContext:
         path=Path,
         write_log=_write_log,
     )
+    working_dir = ""
+    if key := variables.get(CONTROL_VARIABLE):
+        node = ControlClient(key)
+        name, namespace, container, working_dir = node.call_blocking("identity")
+        context = replace(
+            context,
+            name=name,
+            namespace=namespace,
+            container=container,
+            host=LOOPBACK,
+            port=cache(partial(node.call_blocking, "port")),
+            address=partial(_ask_for_address, node),
+        )
+        if os.name == "nt":
+            threading.Thread(target=_relay_termination, args=(node,), daemon=True).start()
+    if text := variables.get(MOUNTS_VARIABLE):
+        mounts = tuple(Mount(*paths) for paths in json.loads(text).items())
+        config = ContainerConfig(context.container, "", "", working_dir=working_dir, mounts=mounts)
+        context = replace(context, path=MountedPaths(config).resolve)
+    return context
+
+
+def _connect(context: ContainerContext) -> "Client":
+    if CONTROL_VARIABLE in context.environment:  # the pod's kubeconfig would make it an anonymous user
+        require_token(context)
+    return connect_over_https(context)
+
+
+def _relay_termination(node: ControlClient) -> None:
+    """On Windows, one process can't send SIGTERM to another."""
+    with suppress(OSError, RuntimeError):
+        node.call_blocking("termination")
+    signal.raise_signal(signal.SIGTERM)
+
+
+async def _ask_for_address(node: ControlClient, name: str, port: int) -> tuple[str, int]:
+    host, number = await node.call("address", name, port)
+    return host, number
 
 
 async def _keep_address(name: str, port: int) -> tuple[str, int]:

@@ -7,9 +7,10 @@ from pathlib import Path, PurePath
 from typing import TYPE_CHECKING
 
 from kube.base.on_demand import LazyModule
+from kube.client.errors import KubeconfigError
 
 if TYPE_CHECKING:
-    from kube.cri.programs import network
+    from kube.cri.programs import launcher, network
     from kube.cri.programs.context import ContainerContext
     from kube.sdk import client as clients
     from kube.sdk.client import Client
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 else:
     # Every cluster imports this module.
     clients = LazyModule("kube.sdk.client")
+    launcher = LazyModule("kube.cri.programs.launcher")
     loggers = LazyModule("kube.sdk.programs.logger")
     network = LazyModule("kube.cri.programs.network")
     serving = LazyModule("kube.sdk.programs.serving")
@@ -26,6 +28,16 @@ else:
 def connect_over_https(context: "ContainerContext") -> "Client":
     """Uses the pod's kubeconfig. A real container has none, and gets the in-cluster configuration."""
     return clients.Client.from_kubeconfig(context.environment.get("KUBECONFIG"))
+
+
+def require_token(context: "ContainerContext") -> Path:
+    """Returns the file with the token of a pod on a simulated node. Raises KubeconfigError."""
+    try:
+        return context.path(f"{launcher.ACCOUNT_PATH}/token")
+    except KeyError:
+        raise KubeconfigError(
+            f"the pod {context.name} has no service account token: set automountServiceAccountToken to true"
+        ) from None
 
 
 class PodProgram:
@@ -92,7 +104,7 @@ class PodProgram:
         return client
 
     async def serve(self, app: object, port: int) -> None:
-        """Serves an aiohttp or ASGI application on the pod's ``port``. ASGI needs uvicorn.
+        """Serves an aiohttp, ASGI or WSGI application on the pod's ``port``.
 
         When the container is stopped, this stops listening, and finishes the requests in progress. It installs
         no signal handlers, and writes the application's exceptions to the container's log.

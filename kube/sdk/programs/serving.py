@@ -1,13 +1,12 @@
 """Implements ``PodProgram.serve``."""
 
 import asyncio
+import inspect
 import logging
 import sys
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any, Final
-
-from kube.base.extras import build_pip_install_command
 
 _DRAIN_SECONDS: Final = 24 * 3600.0
 """The pod's grace period limits the wait for requests, so the server's own limit must not come first."""
@@ -17,13 +16,43 @@ _BACKLOG: Final = 1024
 async def serve(
     app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
 ) -> None:
-    web = sys.modules.get("aiohttp.web")
-    if web is not None and isinstance(app, web.Application):
+    if is_aiohttp_application(app):
         await _serve_aiohttp(app, address, logger, is_killed)
-    elif callable(app):
+    elif accepts_arguments(app, 3):
         await _serve_asgi(app, address, logger, is_killed)
+    elif accepts_arguments(app, 2):
+        await _serve_wsgi(app, address, logger, is_killed)
     else:
-        raise TypeError(f"serve takes an aiohttp.web.Application or an ASGI application, not {app!r}")
+        raise TypeError(f"serve takes an aiohttp.web.Application, an ASGI or a WSGI application, not {app!r}")
+
+
+def is_aiohttp_application(app: object) -> bool:
+    web = sys.modules.get("aiohttp.web")
+    return web is not None and isinstance(app, web.Application)
+
+
+def accepts_arguments(function: Any, count: int) -> bool:
+    """An ASGI application takes three arguments, a WSGI application two, and a pod's function one."""
+    try:
+        signature = inspect.signature(function, follow_wrapped=False)
+        signature.bind(*range(count))
+    except TypeError:
+        return False
+    except ValueError:  # a compiled function may have no signature
+        return True
+    return True
+
+
+async def _serve_wsgi(
+    app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
+) -> None:
+    from a2wsgi import WSGIMiddleware  # noqa: PLC0415  # lazy import: only WSGI needs it
+
+    adapter = WSGIMiddleware(app)
+    try:
+        await _serve_asgi(adapter, address, logger, is_killed)
+    finally:
+        adapter.executor.shutdown(wait=False, cancel_futures=True)
 
 
 async def _serve_aiohttp(
@@ -35,6 +64,8 @@ async def _serve_aiohttp(
     await runner.setup()
     server = runner.server
     assert server is not None
+
+    uploads = _track_uploads(server)
 
     def drop_connections() -> None:
         server.handler_cancellation = True
@@ -49,9 +80,39 @@ async def _serve_aiohttp(
         if is_killed():
             drop_connections()
         try:
+            # Once its cleanup has begun, aiohttp reads no more of a request's body.
+            for site in runner.sites:
+                await site.stop()
+            while uploads and not is_killed():
+                await next(iter(uploads)).wait()
             await runner.cleanup()
         finally:
             drop_connections()
+
+
+def _track_uploads(server: Any) -> dict[asyncio.Event, None]:
+    """Returns a live set with an event for each request whose body is still arriving."""
+    uploads: dict[asyncio.Event, None] = {}
+    handle = server.request_handler
+
+    async def handle_upload(request: Any) -> Any:
+        done = asyncio.Event()
+
+        def finish() -> None:
+            uploads.pop(done, None)
+            done.set()
+
+        uploads[done] = None
+        request.content.on_eof(finish)
+        try:
+            return await handle(request)
+        finally:
+            finish()
+
+    server.request_handler = lambda request: (
+        handle(request) if request.content.is_eof() else handle_upload(request)
+    )
+    return uploads
 
 
 async def _serve_asgi(
@@ -97,12 +158,8 @@ async def _serve_asgi(
 
 
 def _create_uvicorn_server(app: Any, address: tuple[str, int]) -> Any:
-    try:
-        import uvicorn  # noqa: PLC0415  # an optional dependency
-    except ImportError:
-        raise ImportError(
-            f"an ASGI application needs uvicorn: {build_pip_install_command('uvicorn')}"
-        ) from None
+    import uvicorn  # noqa: PLC0415  # lazy import: an aiohttp application does not need it
+
     # Every client of a Service is 127.0.0.1, whose X-Forwarded-For header uvicorn would trust.
     config = uvicorn.Config(app, *address, log_config=None, proxy_headers=False, backlog=_BACKLOG)
     server: Any = uvicorn.Server(config)

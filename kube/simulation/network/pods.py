@@ -7,8 +7,11 @@ from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
 from kube.client.typed import TypedClient
+from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams
+from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.network import Backend, PodNetwork
+from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.router import ClusterRouter
@@ -46,6 +49,13 @@ class VirtualPodNetwork(PodNetwork):
         if host := self._hosts.get(pod_uid):
             host.has_power = False
             self._stack.timeline.record(f"node {host.node} lost power, and with it pod {host}")
+
+    def find_function(self, rule: ImageRule) -> PodFunction:
+        if rule.run is None:
+            raise RuntimeServiceError(
+                f"the rule for {rule.image} needs a process, which virtual time can't run"
+            )
+        return rule.run
 
     def create_process(self, pod: ProgramPod, container: str) -> Process:
         host = self._hosts[pod.uid]

@@ -23,7 +23,7 @@ from kube.client.certificates import validity_period
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
-from kube.cri.programs.rules import parse_rule_shorthand
+from kube.cri.programs.rule_syntax import parse_rule_shorthand
 
 HASH = f"sha256:{'0123456789abcdef' * 4}"
 DAY = 86400.0

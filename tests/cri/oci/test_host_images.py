@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from kube import Client, Cluster, ImageRule
-from kube.cri.host_image_rules import find_host_image, parse_host_images
 from kube.cri.interface import RuntimeUnavailableError
+from kube.cri.programs.rule_syntax import parse_host_images
+from kube.cri.programs.rules import find_image_rule
 from tests.cri.gate import refuse
 
 PROGRAM = """
@@ -115,7 +116,7 @@ async def test_a_pod_with_a_host_image_is_a_container(
 
         await create(client, "nothing", image="python")
         await client.wait_for(
-            "pod", "nothing", lambda pod: "--host-image 'python=COMMAND'" in str(pod.status), timeout=120
+            "pod", "nothing", lambda pod: "add one to the rule for python:*" in str(pod.status), timeout=120
         )
 
 
@@ -150,7 +151,7 @@ async def test_a_mounted_file_keeps_its_name_for_a_program(runtime: str, real_no
     ],
 )
 def test_patterns(pattern: str, image: str, matches: bool) -> None:
-    assert (find_host_image(parse_host_images([pattern]), image) is not None) == matches
+    assert (find_image_rule(parse_host_images([pattern]), image) is not None) == matches
 
 
 @pytest.mark.parametrize("text", ["", "=a", "a=", "a='", "a b", "host://a"])
@@ -159,9 +160,9 @@ def test_a_malformed_host_image_is_refused(text: str) -> None:
         Cluster(runtime="process", host_images=[text])
 
 
-def test_simulated_nodes_refuse_host_images() -> None:
+def test_containerd_refuses_host_images() -> None:
     with pytest.raises(ValueError, match="need the runtime process or oci"):
-        Cluster(host_images=["python"])
+        Cluster(runtime="containerd", host_images=["python"])
 
 
 def test_a_port_of_an_unknown_node_is_refused() -> None:

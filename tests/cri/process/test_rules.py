@@ -11,7 +11,8 @@ from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.process.containers import build_program_config
 from kube.cri.programs.references import is_host_program_image
-from kube.cri.programs.rules import ImageRule, find_image_rule, parse_rule_shorthand
+from kube.cri.programs.rule_syntax import parse_rule_shorthand
+from kube.cri.programs.rules import ImageRule, find_image_rule
 
 MOUNTS = """\
 21 1 259:2 / / rw shared:1 - ext4 /dev/nvme0n1p2 rw

@@ -1,7 +1,7 @@
 # Each case is the container "main" of a pod, whose arguments are steps of probe.py. `pod` has further fields of
 # the pod's spec. `sees` is the log in a real container, `ends` the exit code and termination message, and
 # `embedded` the log of a coroutine where docs/guides/applications.md lists a difference. `event` is a part of
-# the Event that names it.
+# the Event that names it. `process` is the log of a host image on a simulated node, if it differs from a coroutine's.
 identity: {args: [identity, env HOSTNAME], sees: [[identity, default], [identity]]}
 arguments:
   args: ["echo $(A) $$(A) $(B) --help"]
@@ -147,7 +147,7 @@ grace-period:
   ends: [137, ""]
 
 container-name: {args: [container], sees: [""], embedded: [main]}
-process-environment: {args: [process_env OWN], env: [{name: OWN, value: a}], sees: [a], embedded: []}
+process-environment: {args: [process_env OWN], env: [{name: OWN, value: a}], sees: [a], embedded: [], process: [a]}
 outside-of-volumes: {args: [write /dev/shm/a text], sees: [], embedded: [KeyError]}
 service-without-endpoints: {args: [call empty 80], sees: [ConnectionRefusedError], embedded: [ConnectionResetError]}
 nested-mount:
@@ -181,4 +181,5 @@ post-start-command:
   lifecycle: {postStart: {exec: {command: [mkdir, /journal/made]}}}
   sees: [[made]]
   embedded: [[]]
+  process: [[made]]
   event: the command of postStart is not run

@@ -1,4 +1,4 @@
-"""A coroutine sees the same on a simulated node as in a real container, except for the documented differences."""
+"""A coroutine or a process sees the same on a simulated node as in a real container, except for the documented differences."""
 
 import asyncio
 import json
@@ -49,7 +49,10 @@ def build_pod(name: str, case: dict) -> dict:
         mounts = [{"name": "journal", "mountPath": "/journal"}, *container.get("volumeMounts", ())]
         return {"name": "main", **container, "image": "probe", "volumeMounts": mounts}
 
-    main = {key: case[key] for key in case.keys() - {"pod", "volume", "sees", "ends", "embedded", "event"}}
+    main = {
+        key: case[key]
+        for key in case.keys() - {"pod", "volume", "sees", "ends", "embedded", "process", "event"}
+    }
     spec = {"restartPolicy": "Never", **case.get("pod", {})}
     spec["containers"] = [complete(each) for each in (main, *spec.get("containers", ()))]
     spec["initContainers"] = [complete(each) for each in spec.get("initContainers", ())]
@@ -86,15 +89,19 @@ async def observe_all(client: Client, concurrency: int) -> dict[str, tuple]:
     return dict(zip(CASES, await asyncio.gather(*map(observe, CASES)), strict=True))
 
 
-def expect(key: str) -> dict[str, tuple]:
-    return {name: (case.get(key, case["sees"]), case.get("ends", [0, ""])) for name, case in CASES.items()}
+def expect(*keys: str) -> dict[str, tuple]:
+    """The first of the keys that a case has holds its output."""
+    return {
+        name: (next(case[key] for key in (*keys, "sees") if key in case), case.get("ends", [0, ""]))
+        for name, case in CASES.items()
+    }
 
 
 async def test_the_expectations_hold_in_real_containers(real_node, tmp_path):
     image = f"probe=python3 -m kube program {probe.__file__}:run"
     settings = {"runtime": "oci", "host_images": [image], "dns_upstreams": (), "image_dir": tmp_path}
     async with Cluster(manifests=SURROUNDINGS, **settings) as cluster:
-        assert await observe_all(cluster.client, 3) == expect("sees")
+        assert await observe_all(cluster.client, 3) == expect()
 
 
 @pytest.mark.long
@@ -107,6 +114,14 @@ async def test_coroutines_differ_only_where_an_event_or_the_guide_says_so():
     )
     for event in events:
         assert CASES[event.involved_object.name]["event"] in event.message
+
+
+@pytest.mark.long
+async def test_processes_differ_from_containers_no_more_than_coroutines_do():
+    async with Cluster(
+        manifests=SURROUNDINGS, programs={"probe": {"app": f"{probe.__file__}:run", "host_image": True}}
+    ) as cluster:
+        assert await observe_all(cluster.client, 3) == expect("process", "embedded")
 
 
 @pytest.mark.long

@@ -1,0 +1,72 @@
+"""``kube up -f``: reads an application's manifests, and finds out where it can be reached."""
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from kube.api.types.core_v1 import Service
+from kube.apimachinery.errors import ApiError
+from kube.cli.clusters import Facts
+from kube.cli.errors import CommandError, warn
+from kube.cluster.cluster import Cluster
+from kube.cluster.config import RUNTIMES
+from kube.cri.programs.rules import has_rule
+from kube.sdk.sources import MANIFEST_SUFFIXES, ManifestItem, read_objects
+
+
+def read_manifests(paths: Sequence[Path], *, recursive: bool) -> list[ManifestItem]:
+    """Returns the Services first, so that every pod gets their variables. Raises CommandError."""
+    sources: list[Path] = []
+    for path in map(Path.expanduser, paths):
+        files = sorted(
+            each for each in path.rglob("*") if each.suffix in MANIFEST_SUFFIXES and each.is_file()
+        )
+        if not recursive and any(each.parent != path for each in files):
+            warn([f"the subdirectories of {path} are not applied: add --recursive to include them"])
+        sources += files if recursive and files else [path]
+    try:
+        items = list(read_objects(sources))
+    except ApiError as error:
+        raise CommandError(error.message) from None
+    except OSError as error:
+        raise CommandError(f"cannot read {error.filename}: {error.strerror}") from None
+    return sorted(items, key=lambda each: each.type != ("v1", "Service"))
+
+
+async def describe_application(cluster: Cluster, items: Sequence[ManifestItem]) -> Facts:
+    """Opens a local address for each TCP port of the manifests' Services, and names the images that run nothing."""
+    config, facts = cluster.config, {}
+    if config.runtimes() == {RUNTIMES[0]}:
+        images = {image for each in items for image in _iter_images(each.tree)}
+        facts["imagesWithoutRule"] = sorted(each for each in images if not has_rule(config.image_rules, each))
+        if not config.programs:
+            return facts
+    metadata = [each.tree["metadata"] for each in items if each.type == ("v1", "Service")]
+    names = {(each.get("namespace") or "default", each["name"]) for each in metadata}
+    ports = [
+        (f"{each.metadata.name}.{each.metadata.namespace}".removesuffix(".default"), port.port)
+        for each in await cluster.reader.list(Service)
+        if (each.metadata.namespace, each.metadata.name) in names and not each.spec.external_name
+        for port in each.spec.ports
+        if port.protocol == "TCP"
+    ]
+    try:
+        addresses = await asyncio.gather(*[cluster.address(*each) for each in ports])
+    except (LookupError, OSError) as error:
+        warn([f"the Services have no local addresses: {error}. Use kubectl port-forward"])
+        return facts
+    pairs = zip(ports, addresses, strict=True)
+    return {**facts, "services": {"{}:{}".format(*port): "{}:{}".format(*local) for port, local in pairs}}
+
+
+def _iter_images(tree: Any) -> Iterator[str]:
+    if not isinstance(tree, dict):
+        return
+    for key in ("initContainers", "containers"):
+        if isinstance(containers := tree.get(key), list):
+            yield from (
+                str(each["image"]) for each in containers if isinstance(each, dict) and "image" in each
+            )
+    for key in ("spec", "template", "jobTemplate"):
+        yield from _iter_images(tree.get(key))

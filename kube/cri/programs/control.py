@@ -1,0 +1,107 @@
+"""The channel over which a process of ``kube program`` asks a simulated node for its ports and addresses.
+
+Each connection carries one line of JSON in each direction. A random token identifies the container, because every
+user of the machine can connect. The token ends with the container.
+"""
+
+import asyncio
+import json
+import secrets
+import socket
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import closing, suppress
+from typing import Any, Final
+
+from kube.base.concurrency.tasks import TaskOwner
+from kube.cri.interface import Mount
+from kube.cri.programs.ports import LOOPBACK
+
+CONTROL_VARIABLE: Final = "KUBE_PROGRAM_CONTROL"
+"""``PORT:TOKEN``. It is not set in a real container, whose ports and addresses need no translation."""
+MOUNTS_VARIABLE: Final = "KUBE_PROGRAM_MOUNTS"
+"""The volumes' actual paths, where those differ from the pod's mount paths."""
+DEFAULT_PORT_VARIABLE: Final = "KUBE_PROGRAM_PORT"
+"""The first port that the container declares."""
+_REQUEST_TIMEOUT_SECONDS: Final = 60.0
+_ERRORS: Final = (LookupError, OSError, RuntimeError, TypeError, ValueError)
+
+Methods = Mapping[str, Callable[..., Awaitable[object]]]
+
+
+def build_mounts_variable(mounts: Iterable[Mount]) -> dict[str, str]:
+    return {MOUNTS_VARIABLE: json.dumps({each.container_path: each.host_path for each in mounts})}
+
+
+class ControlServer:
+    def __init__(self) -> None:
+        self._containers: dict[str, Methods] = {}
+        self._server: asyncio.Server | None = None
+        self._starting = asyncio.Lock()
+        self._tasks = TaskOwner("control of programs")
+
+    async def register(self, methods: Methods) -> str:
+        """Returns the value of ``CONTROL_VARIABLE``. The first call opens the socket. Raises OSError."""
+        async with self._starting:
+            self._server = self._server or await asyncio.start_server(self._accept, LOOPBACK, 0)
+        key = f"{self._server.sockets[0].getsockname()[1]}:{secrets.token_hex(16)}"
+        self._containers[key] = methods
+        return key
+
+    def unregister(self, key: str) -> None:
+        self._containers.pop(key, None)
+
+    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if self._tasks.closed:
+            writer.close()
+        else:
+            task = self._tasks.start(self._respond(reader, writer), name="request")
+            task.add_done_callback(lambda _: writer.close())
+
+    async def _respond(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            async with asyncio.timeout(_REQUEST_TIMEOUT_SECONDS):
+                key, method, *arguments = json.loads(await reader.readline())
+            if key not in self._containers:
+                raise RuntimeError("the container has exited")
+            response = [None, await self._containers[key][method](*arguments)]
+        except _ERRORS as error:
+            response = [[isinstance(error, kind) for kind in _ERRORS].index(True), str(error)]
+        with suppress(OSError, RuntimeError):  # uvloop raises RuntimeError if the client has left
+            writer.write(_encode(response))
+
+    async def aclose(self) -> None:
+        if self._server is not None:
+            self._server.close()
+        await self._tasks.aclose()
+
+
+class ControlClient:
+    """Both methods raise the built-in exception that the node has raised."""
+
+    def __init__(self, key: str) -> None:
+        self._key = key
+        self._address = LOOPBACK, int(key.partition(":")[0])
+
+    def call_blocking(self, *request: object) -> Any:
+        with socket.create_connection(self._address, None) as connection, connection.makefile("rb") as file:
+            connection.sendall(_encode([self._key, *request]))
+            return _decode_response(file.readline())
+
+    async def call(self, *request: object) -> Any:
+        reader, writer = await asyncio.open_connection(*self._address)
+        with closing(writer):
+            writer.write(_encode([self._key, *request]))
+            return _decode_response(await reader.readline())
+
+
+def _encode(message: object) -> bytes:
+    return f"{json.dumps(message)}\n".encode()
+
+
+def _decode_response(line: bytes) -> Any:
+    if not line:
+        raise ConnectionError("the cluster has stopped")
+    error, result = json.loads(line)
+    if error is not None:
+        raise _ERRORS[error](result)
+    return result

@@ -1,0 +1,123 @@
+"""What a rule contributes to a container's process on every kind of node: its entry point and its variables."""
+
+import os
+import re
+import shutil
+import site
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Final
+
+from kube.cri.interface import ContainerConfig, RuntimeServiceError
+from kube.cri.programs import bootstrap
+from kube.cri.programs.control import DEFAULT_PORT_VARIABLE
+from kube.cri.programs.rules import ImageRule
+
+_INHERITED_BY_HOST_IMAGES: Final = (
+    *("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE"),
+    *(("SYSTEMROOT", "SYSTEMDRIVE", "COMSPEC", "PATHEXT", "TEMP", "TMP") if os.name == "nt" else ()),
+)
+"""Other environment variables of this process may hold credentials."""
+_SCRIPTS_DIR_NAME: Final = "Scripts" if os.name == "nt" else "bin"
+_REFERENCE_PATTERN: Final = re.compile(r"\$\((\w+)\)")
+_POD_PORT_PATTERN: Final = re.compile(r"POD_PORT_([0-9]{1,5})")
+_SERVICE_VARIABLE_PATTERN: Final = re.compile(r"(?!KUBERNETES_SERVICE_)\w+_SERVICE_(?:HOST|PORT\w*)")
+
+
+def get_python(rule: ImageRule) -> str:
+    if not rule.venv:
+        return sys.executable
+    return str(Path(rule.venv, _SCRIPTS_DIR_NAME, "python.exe" if os.name == "nt" else "python"))
+
+
+def build_entry_point(rule: ImageRule) -> list[str]:
+    return [get_python(rule), bootstrap.__file__, rule.app] if rule.app else rule.argv
+
+
+def build_base_environment(rule: ImageRule, host: Mapping[str, str]) -> dict[str, str]:
+    """Returns the environment variables that the pod's own are added to."""
+    variables, venv = dict(host), rule.venv
+    if rule.host_image:
+        variables = {name: host[name] for name in _INHERITED_BY_HOST_IMAGES if name in host}
+        # Prefer the user's active virtualenv. This process may run in a private one that pipx created.
+        venv = venv or host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else "")
+        if not venv and site.ENABLE_USER_SITE:
+            variables["PYTHONUSERBASE"] = site.getuserbase()  # a host image has another HOME
+    if venv:
+        variables["VIRTUAL_ENV"] = venv
+    if venv or rule.host_image:
+        first = Path(venv, _SCRIPTS_DIR_NAME) if venv else Path(sys.executable).parent
+        others = variables.get("PATH", os.defpath).split(os.pathsep)
+        variables["PATH"] = os.pathsep.join(dict.fromkeys((str(first), *others)))
+    if rule.app or rule.host_image:
+        variables.setdefault("PYTHONUNBUFFERED", "1")
+    if os.name == "nt":  # logs are UTF-8, but Python would write to a pipe in the system's code page
+        variables.setdefault("PYTHONIOENCODING", "utf-8")
+    return variables
+
+
+def build_import_path_variable() -> dict[str, str]:
+    paths = [str(Path(each).absolute()) for each in (*sys.path, str(Path(__file__).parents[3]))]
+    return {bootstrap.IMPORT_PATH_VARIABLE: os.pathsep.join((str(sys.implementation.cache_tag), *paths))}
+
+
+def build_rule_environment(
+    rule: ImageRule,
+    container: ContainerConfig,
+    variables: Mapping[str, str],
+    port: Callable[[int], int] = int,
+) -> dict[str, str]:
+    """Returns the variables that override the pod's ``variables``."""
+    own = {name: expand_references(value, variables, port) for name, value in rule.environment.items()}
+    if rule.app:
+        own |= build_import_path_variable()
+    if (rule.app or rule.host_image) and container.ports:
+        own[DEFAULT_PORT_VARIABLE] = str(container.ports[0][1])
+    return own
+
+
+def list_references(rule: ImageRule) -> set[str]:
+    return {
+        name for text in (*rule.environment.values(), *rule.argv) for name in _REFERENCE_PATTERN.findall(text)
+    }
+
+
+def check_references(rule: ImageRule, variables: Mapping[str, str]) -> None:
+    """Raises RuntimeServiceError if the rule needs a Service that is missing. The kubelet then tries again later."""
+    for name in sorted(list_references(rule) - variables.keys()):
+        if _SERVICE_VARIABLE_PATTERN.fullmatch(name):
+            raise RuntimeServiceError(
+                f"the rule for {rule.image} uses $({name}), but the pod has no such variable: "
+                "create that Service with a cluster IP, and leave enableServiceLinks on",
+                "CreateContainerConfigError",
+            )
+
+
+def adapt_to_container(rule: ImageRule, container: ContainerConfig) -> tuple[list[str], dict[str, str]]:
+    """Returns the entry point and the overriding variables on a real node. Raises RuntimeServiceError."""
+    variables = dict(container.envs)
+    check_references(rule, variables)
+    words = build_entry_point(rule)
+    words[1:] = [expand_references(each, variables) for each in words[1:]]
+    return words, build_rule_environment(rule, container, variables)
+
+
+def expand_references(text: str, variables: Mapping[str, str], port: Callable[[int], int] = int) -> str:
+    """Replaces each ``$(NAME)`` in a rule's text. Unknown names stay, because they may be meant for a shell."""
+
+    def replace(found: re.Match[str]) -> str:
+        if number := _POD_PORT_PATTERN.fullmatch(found[1]):
+            return str(port(int(number[1])))
+        return variables.get(found[1], found[0])
+
+    return _REFERENCE_PATTERN.sub(replace, text)
+
+
+def find_executable(name: str, variables: Mapping[str, str], directory: str) -> str:
+    """Returns the path of a program, as a shell in ``directory`` would find it. Raises RuntimeServiceError."""
+    wanted = name if Path(name).name == name else str(Path(directory, name).absolute())
+    found = shutil.which(wanted, path=variables.get("PATH"))
+    if found is None:
+        raise RuntimeServiceError(f'the program "{name}" is not found on the host')
+    return str(Path(found).absolute())

@@ -1,0 +1,66 @@
+"""Checks that the programs, directories and modules of rules exist, before any pod needs them."""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+
+from kube.apimachinery.config_files import ConfigurationError
+from kube.base.logging import USER, get_logger
+from kube.cri.interface import RuntimeServiceError
+from kube.cri.programs import bootstrap, entry_points
+from kube.cri.programs.rules import ImageRule
+
+
+def check_rules(rules: Iterable[ImageRule], *, strict: bool = False) -> None:
+    """Blocks, and raises a ConfigurationError that names every problem.
+
+    Unless ``strict`` is set, a plain command only gets a warning, because it may be built after the start.
+    """
+    errors = []
+    for rule in rules:
+        if problem := _find_problem(rule):
+            message = f"the rule for {rule.image} can't run: {problem}"
+            if strict or rule.app or rule.host_image or rule.directory or rule.venv:
+                errors.append(message)
+            else:
+                get_logger(USER).warning(message)
+    if errors:
+        raise ConfigurationError("\n".join(errors))
+
+
+def _find_problem(rule: ImageRule) -> str:
+    if rule.directory and not Path(rule.directory).is_dir():
+        return f"there is no directory {rule.directory}"
+    if rule.venv and not Path(entry_points.get_python(rule)).is_file():
+        return f"{rule.venv} is not a virtual environment: create it with python -m venv"
+    variables = {**entry_points.build_base_environment(rule, os.environ), **rule.environment}
+    if rule.app:
+        return _find_module_problem(rule, variables)
+    if rule.command:
+        try:
+            entry_points.find_executable(rule.argv[0], variables, rule.directory)
+        except RuntimeServiceError as error:
+            return f"{error}: install it, or give the rule its path or its venv"
+    return ""
+
+
+def _find_module_problem(rule: ImageRule, variables: dict[str, str]) -> str:
+    if getattr(sys, "frozen", False):
+        return "a packaged application can't start Python: use a coroutine function or a command"
+    command = (entry_points.get_python(rule), bootstrap.__file__, "--check", rule.app)
+    try:
+        done = subprocess.run(  # noqa: S603  # the user configured this program
+            command,
+            env=variables | entry_points.build_import_path_variable(),
+            cwd=rule.directory or None,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=False,
+        )
+    except (OSError, ValueError) as error:
+        return str(error)
+    if not done.returncode:
+        return ""
+    return done.stderr.decode(errors="replace").strip() or f"{command[0]} exited with {done.returncode}"

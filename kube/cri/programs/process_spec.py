@@ -1,0 +1,144 @@
+"""Adapts a container's command and variables to the host, for a process on a simulated node."""
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+
+from kube.cri.interface import ContainerConfig, RuntimeServiceError
+from kube.cri.programs import bootstrap, entry_points
+from kube.cri.programs.context import MountedPaths
+from kube.cri.programs.peers import PeerDirectory, PeerRewriter
+from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.rules import ImageRule
+
+
+class ProcessSpec:
+    """The command, variables and directory of a container's processes. Raises RuntimeServiceError or OSError.
+
+    ``ports`` are the pod's ports that ``host_port`` moves to free ones. ``node_variables`` override the pod's.
+    """
+
+    def __init__(
+        self,
+        rule: ImageRule,
+        container: ContainerConfig,
+        *,
+        ports: Sequence[int],
+        host_port: Callable[[int], int],
+        peers: PeerDirectory,
+        node_variables: Mapping[str, str],
+    ) -> None:
+        self._rule = rule
+        self._container = container
+        self._host_port = host_port
+        self._peer_directory = peers
+        self._peers = PeerRewriter(peers)
+        folders = {mount.container_path: mount.host_path for mount in container.mounts}
+        self._rewriter = PortAndPathRewriter(ports, host_port, folders)
+        # Only an image's entry point has the paths of a container. A plain command has those of the host.
+        self._rule_rewriter = self._rewriter if rule.host_image else PortAndPathRewriter(ports, host_port, {})
+        self._rewritten: list[str] = []
+        self.directory = rule.directory
+        if rule.host_image and container.working_dir:
+            with suppress(KeyError):  # the pod's Event says that it has no effect
+                self.directory = str(MountedPaths(container).resolve(container.working_dir))
+        self.environment = self._build_environment(node_variables)
+        self.command = self._build_command()
+        self.unknown_hosts = frozenset(self._peers.unknown)
+
+    @property
+    def asks_for_ports(self) -> bool:
+        """Whether the process is ``kube program``, which gets its ports while it runs."""
+        return bootstrap.__file__ in self.command or "kube program " in " ".join(self.command)
+
+    def _build_environment(self, node_variables: Mapping[str, str]) -> dict[str, str]:
+        rule = self._rule
+        given = {
+            name: value for name, value in self._container.envs if rule.host_image or is_safe_env_var(name)
+        }
+        # An overridden variable must not take a port or open a listener, unless the rule refers to it.
+        for name in (rule.environment.keys() - entry_points.list_references(rule)) | node_variables.keys():
+            given.pop(name, None)
+        own = self._peers.rewrite_environment(self._rewriter.rewrite_environment(given))
+        self._rewritten += sorted(name for name in given if own.get(name) != given[name])
+        own |= node_variables
+        self._references = own | self._link_referenced_hosts(own)
+        of_rule = entry_points.build_rule_environment(
+            rule, self._container, self._references, self._host_port
+        )
+        return entry_points.build_base_environment(rule, os.environ) | own | of_rule
+
+    def _link_referenced_hosts(self, variables: Mapping[str, str]) -> dict[str, str]:
+        """A rule that uses ``$(DB_SERVICE_HOST)`` without the port's variable relies on the Service's own port."""
+        references = entry_points.list_references(self._rule)
+        hosts = {}
+        for name in sorted(references & variables.keys() - {"KUBERNETES_SERVICE_HOST"}):
+            service = name.removesuffix("_SERVICE_HOST")
+            if service != name and not any(each.startswith(f"{service}_SERVICE_PORT") for each in references):
+                try:
+                    hosts[name] = self._peer_directory.link_host(service.lower().replace("_", "-"))
+                except LookupError as error:
+                    self._peers.skipped[f"$({name})"] = str(error)
+        return hosts
+
+    def _build_command(self) -> list[str]:
+        rule, container = self._rule, self._container
+        if rule.host_image and container.command:
+            own, given = [], [*container.command, *container.args]
+        elif rule.app:
+            own, given = entry_points.build_entry_point(rule), list(container.args)
+        else:
+            own, given = self._adapt_rule_command(), [*container.command[1:], *container.args]
+        # A coroutine function translates its arguments itself, with pod.path, pod.port and pod.address.
+        of_pod = given if rule.app and own else self._adapt_arguments(given)
+        if of_pod != given:
+            self._rewritten.append("args")
+        if not own and not of_pod:
+            raise RuntimeServiceError(
+                f"no command specified: give the container a command, or add one to the rule for {rule.image}"
+            )
+        return resolve_command(own, of_pod, self.environment, self.directory)
+
+    def _adapt_rule_command(self) -> list[str]:
+        words = self._rule.argv
+        expand = partial(entry_points.expand_references, variables=self._references, port=self._host_port)
+        arguments = self._peers.rewrite_arguments(self._rule_rewriter.rewrite_arguments(words[1:]))
+        return [*words[:1], *map(expand, arguments)]
+
+    def _adapt_arguments(self, words: Sequence[str]) -> list[str]:
+        return self._peers.rewrite_arguments(self._rewriter.rewrite_arguments(words))
+
+    def build_exec_command(self, words: Sequence[str], host_port: Callable[[int], int]) -> list[str]:
+        """Adapts the command of a probe or a hook. ``host_port`` must not move a port that is already in use."""
+        adapted = self._peers.rewrite_arguments(self._rewriter.with_port(host_port).rewrite_arguments(words))
+        return resolve_command((), adapted, self.environment, self.directory)
+
+    def describe_rewriting(self) -> tuple[str, bool]:
+        """Returns the message of the pod's Event, and whether it is a warning. Values may be secret, so it has none."""
+        parts = []
+        if self._rewritten:
+            parts.append(f"Rewritten for this host: {', '.join(self._rewritten)}.")
+        if skipped := self._peers.skipped:
+            names = ", ".join(f"{name} ({why})" if why else name for name, why in skipped.items())
+            parts.append(
+                f"Not rewritten, although they name a Service: {names}. If one is an address, set it in the "
+                "rule's environment, with $(NAME_SERVICE_HOST) and $(NAME_SERVICE_PORT)."
+            )
+        return " ".join(parts), any(skipped.values())
+
+
+def resolve_command(
+    own: Sequence[str], of_pod: Sequence[str], variables: Mapping[str, str], directory: str
+) -> list[str]:
+    """Joins a rule's words and a pod's, and finds the program. Raises RuntimeServiceError."""
+    name, *arguments = *own, *of_pod
+    program = entry_points.find_executable(name, variables, directory)
+    # Windows runs a batch file through cmd.exe, for which arguments can't be quoted safely.
+    for argument in of_pod if program.lower().endswith((".bat", ".cmd")) else ():
+        if any(each in argument for each in '"%!&<>^|\r\n'):
+            raise RuntimeServiceError(
+                f'"{program}" is a batch file, so cmd.exe would interpret the argument {argument!r}: '
+                "name an executable in the rule instead"
+            )
+    return [program, *arguments]

@@ -1,0 +1,240 @@
+"""Runs the processes of containers on simulated nodes: their main processes, exec probes and hooks."""
+
+import asyncio
+import subprocess
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import Process, start_process
+from kube.base.process.pids import kill_group
+from kube.cri.interface import RESTART_POLICY, PodSandboxConfig, RuntimeServiceError
+from kube.cri.programs import control
+from kube.cri.programs.api_access import build_launcher_prefix
+from kube.cri.programs.coroutines import TERMINATED_EXIT_CODE
+from kube.cri.programs.directories import PodDirectories
+from kube.cri.programs.log import Stream, copy_to_log
+from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.process_spec import ProcessSpec
+from kube.cri.programs.rules import ImageRule
+from kube.cri.programs.running import ContainerProcessOrTask, CopyOutput, ProgramPod
+from kube.cri.programs.watchdog import Watchdog
+
+_OUTPUT_DRAIN_TIMEOUT_SECONDS: Final = 1.0
+"""The seconds to wait for remaining output after a process exits. Its children may keep the pipes open."""
+_REWRITTEN: Final = "Rewritten"
+_PORT_IN_USE: Final = "PortInUse"
+_SERVICE_CREATED: Final = "ServiceCreatedLater"
+
+
+class HostProcesses:
+    def __init__(self, network: PodNetwork, directories: PodDirectories) -> None:
+        self._network = network
+        self._directories = directories
+        self._tasks = TaskOwner("processes of pods")
+        self._control = control.ControlServer()
+        self._watchdog = Watchdog()
+
+    async def start(
+        self,
+        rule: ImageRule,
+        sandbox: PodSandboxConfig,
+        pod: ProgramPod,
+        program: ContainerProcessOrTask,
+        api_variables: Mapping[str, str],
+    ) -> Callable[[], Coroutine[Any, Any, None]]:
+        """Starts a container's process, and returns the function that waits for its exit. The caller closes
+        ``program.resources``, even after a failure. Raises RuntimeServiceError or OSError.
+        """
+        variables = {**api_variables, **await self._build_node_variables(rule, sandbox, pod, program)}
+        spec = await self._build_spec(rule, pod, program, variables)
+        self._reserve_fixed_ports(rule, pod, program, spec)
+        message, is_warning = spec.describe_rewriting()
+        if message:
+            pod.record_event(program.config.name, _REWRITTEN, message, is_warning)
+        prefix = build_launcher_prefix(program.config, self._directories.ensure_pod_dir(pod.uid))
+        process = await self._spawn([*prefix, *spec.command], spec)
+        program.resources.callback(self._release, process)
+        program.pid = process.pid
+        if rule.host_image:
+            program.execute = partial(self._execute, spec, pod, program)
+        return partial(self._monitor, process, spec, pod, program)
+
+    # Preparation
+
+    async def _build_node_variables(
+        self, rule: ImageRule, sandbox: PodSandboxConfig, pod: ProgramPod, program: ContainerProcessOrTask
+    ) -> dict[str, str]:
+        if not (rule.app or rule.host_image):
+            return {}
+        container = program.config
+
+        async def get_identity() -> object:
+            return sandbox.name, sandbox.namespace, container.name, container.working_dir
+
+        async def allocate_port(number: int) -> int:
+            return self._network.allocate_port(pod, program, number)
+
+        methods: control.Methods = {
+            "identity": get_identity,
+            "port": allocate_port,
+            "address": partial(self._network.resolve_address, pod),
+            "termination": program.wait_for_termination,
+        }
+        key = await self._control.register(methods)
+        program.resources.callback(self._control.unregister, key)
+        variables = {control.CONTROL_VARIABLE: key, **control.build_mounts_variable(container.mounts)}
+        if rule.host_image and "HOME" not in dict(container.envs):
+            # In the user's home directory, clients would find the user's credentials instead of the pod's.
+            home = self._directories.ensure_pod_dir(pod.uid) / f"{container.name}.home"
+            home.mkdir(exist_ok=True)
+            variables |= dict.fromkeys(("HOME", "USERPROFILE"), str(home))
+        return variables
+
+    async def _build_spec(
+        self, rule: ImageRule, pod: ProgramPod, program: ContainerProcessOrTask, variables: Mapping[str, str]
+    ) -> ProcessSpec:
+        ports = [number for _, number in program.config.ports]
+        if rule.app or rule.host_image:
+            ports += (*pod.declared_ports, *pod.target_ports)
+        build = partial(
+            ProcessSpec,
+            rule,
+            program.config,
+            ports=ports,
+            host_port=partial(self._network.allocate_port, pod, program),
+            peers=await self._network.open_peer_directory(pod),
+            node_variables=variables,
+        )
+        spec = build()
+        if spec.unknown_hosts:
+            await self._network.wait_for_new_names(pod, spec.unknown_hosts)
+            spec = build()
+        return spec
+
+    def _reserve_fixed_ports(
+        self, rule: ImageRule, pod: ProgramPod, program: ContainerProcessOrTask, spec: ProcessSpec
+    ) -> None:
+        """A port that no argument or variable names is fixed in the program's code, so it can't be moved."""
+        container = program.config
+        if spec.asks_for_ports:
+            return
+        ports = {number for _, number in container.ports}
+        if pod.spec is not None and [each.name for each in pod.spec.spec.containers] == [container.name]:
+            ports |= pod.target_ports
+        for port in sorted(ports - program.requested_ports):
+            if not self._network.reserve_fixed_port(pod, port):
+                message = (
+                    f"The port {port} is in use on this host. If the program listens on it, pass it "
+                    f"$(POD_PORT_{port}) in the rule's command or environment, which is a free port."
+                )
+                pod.record_event(container.name, _PORT_IN_USE, message, True)
+            elif rule.host_image:
+                program.fixed_ports.add(port)
+
+    # Running
+
+    async def _spawn(self, command: Sequence[str], spec: ProcessSpec) -> Process:
+        self._watchdog.watch_directories(self._directories.temporary)
+        try:
+            process = await start_process(
+                *command,
+                env=spec.environment,
+                cwd=spec.directory or None,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
+                start_new_session=True,
+            )
+        except (OSError, ValueError) as error:
+            raise RuntimeServiceError(
+                f'failed to start the program "{command[0]}" on the host: {error}'
+            ) from None
+        self._watchdog.watch_process(process.pid)
+        return process
+
+    def _release(self, process: Process) -> None:
+        """A container's other processes end with its first one."""
+        with suppress(OSError):
+            kill_group(process.pid)
+        process.close_pipes()
+        self._watchdog.forget_process(process.pid)
+
+    async def _wait_for_exit(self, process: Process, copy: CopyOutput) -> int:
+        async def copy_stream(reader: asyncio.StreamReader | None, name: Stream) -> None:
+            assert reader is not None
+            try:
+                await copy(reader, name)
+            except ConnectionError:  # the client of kubectl exec has left
+                process.kill()
+
+        readers = [
+            self._tasks.start(copy_stream(process.stdout, "stdout"), name="stdout"),
+            self._tasks.start(copy_stream(process.stderr, "stderr"), name="stderr"),
+        ]
+        try:
+            code = await process.wait_for_exit()
+            for reader in readers:
+                await wait_for_task(reader, _OUTPUT_DRAIN_TIMEOUT_SECONDS)
+        finally:
+            for reader in readers:
+                reader.cancel()
+        return code if code >= 0 else 128 - code
+
+    async def _monitor(
+        self, process: Process, spec: ProcessSpec, pod: ProgramPod, program: ContainerProcessOrTask
+    ) -> None:
+        if spec.unknown_hosts:
+            watching = self._tasks.start(self._restart_for_new_service(spec, pod, program), name="peers")
+            program.resources.callback(watching.cancel)
+        code = await self._wait_for_exit(process, lambda reader, name: copy_to_log(reader, program.log, name))
+        # An interrupted init container or Job must not count as complete.
+        program.exit_code = code or (TERMINATED_EXIT_CODE if program.is_interrupted else 0)
+
+    async def _restart_for_new_service(
+        self, spec: ProcessSpec, pod: ProgramPod, program: ContainerProcessOrTask
+    ) -> None:
+        """The variables of a running process can't be changed."""
+        name = await self._network.wait_for_any_name(pod, spec.unknown_hosts)
+        container = program.config
+        if program.is_stopping or pod.spec is None:
+            return
+        message = f"The Service for {name} was created after the container had started"
+        if container.annotations.get(RESTART_POLICY) == "Never":
+            message += ", so the name does not resolve. Create the pod again."
+            pod.record_event(container.name, _SERVICE_CREATED, message, True)
+            return
+        pod.record_event(container.name, _SERVICE_CREATED, f"{message}, so the container restarts.", False)
+        program.is_interrupted = True
+        await program.stop(pod.spec.spec.termination_grace_period_seconds or 0)
+
+    async def _execute(
+        self,
+        spec: ProcessSpec,
+        pod: ProgramPod,
+        program: ContainerProcessOrTask,
+        words: Sequence[str],
+        copy: CopyOutput,
+    ) -> int:
+        if not program.is_alive:
+            raise RuntimeServiceError("the container is not running")
+        command = spec.build_exec_command(words, lambda port: pod.host_ports.get(port, port))
+        process = await self._spawn(command, spec)
+
+        def kill(_: object) -> None:
+            process.kill()
+
+        program.task.add_done_callback(kill)
+        try:
+            return await self._wait_for_exit(process, copy)
+        finally:
+            program.task.remove_done_callback(kill)
+            self._release(process)
+            await process.wait()
+
+    async def aclose(self) -> None:
+        await self._tasks.aclose()
+        await self._control.aclose()
+        await self._watchdog.aclose()

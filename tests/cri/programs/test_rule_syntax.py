@@ -1,0 +1,90 @@
+"""Every way to pass rules takes the same programs, and what a rule needs is checked at the start."""
+
+import json
+import sys
+
+import pytest
+
+from kube import Cluster, ImageRule
+from kube.apimachinery.config_files import ConfigurationError
+from kube.cri.programs.preflight import check_rules
+from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
+
+
+@pytest.mark.parametrize(
+    ("text", "fields"),
+    [
+        ("shop.main:app", {"app": "shop.main:app"}),
+        ("src/main.py:create()", {"app": "src/main.py:create()"}),
+        ("uvicorn main.py:app", {"command": "uvicorn main.py:app"}),
+        ("localhost:80", {"address": "localhost:80"}),
+        ("host-image", {"host_image": True}),
+        ("host-image main:app", {"host_image": True, "app": "main:app"}),
+        ("host-image sleep 1", {"host_image": True, "command": "sleep 1"}),
+        ("{app: 'a:b', environment: {A: 01}}", {"app": "a:b", "environment": {"A": "01"}}),
+    ],
+)
+def test_the_flag_the_file_and_python_take_the_same_programs(text, fields):
+    rule = ImageRule(image="web", **{"command": "", **fields})
+    assert parse_rule_shorthand(f"web={text}") == rule
+    assert parse_rules(f"web: {json.dumps(text)}".encode()) == (rule,)
+    for programs in ({"web": text}, {"web": fields}, [f"web={text}"], [{"image": "web", **fields}]):
+        assert Cluster(programs=programs).config.image_rules == (rule,)
+
+
+def test_a_files_directories_are_relative_to_it_and_its_most_specific_image_wins(tmp_path):
+    text = b"web: [a, 1]\nweb:2: {command: b, directory: src, venv: env}"
+    new, old = parse_rules(text, str(tmp_path / "programs.yaml"))
+    assert (new.directory, new.venv) == (str(tmp_path / "src"), str(tmp_path / "env"))
+    assert (old.argv, old.directory) == (["a", "1"], "")
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("{app: main}", "MODULE:NAME"),
+        ("{app: 'a:b', command: c}", "only one"),
+        ("{address: 'a:1', venv: c}", "starts no process"),
+        ("{comand: c}", "comand"),
+        ("sh -c 'a", "can't be parsed"),
+        ("sh\xa0-c a", "no-break space"),
+    ],
+)
+def test_a_wrong_rule_is_named_with_its_line(text, message):
+    with pytest.raises(ValueError, match=rf"rules.yaml\D+2.*{message}"):
+        parse_rules(f"a: b\nweb: {text}".encode(), "rules.yaml")
+
+
+def test_the_shorthand_for_host_images_leaves_the_simulated_nodes_of_a_mixed_cluster_alone():
+    (rule,) = Cluster(host_images={"web": "sleep 1"}).config.image_rules
+    assert (rule.host_image, rule.argv) == (True, ["sleep", "1"])
+    assert not Cluster(host_images=["*"], nodes={"simulated": 9, "oci": 1}).config.image_rules
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"app": "absent:app"}, "there is no module absent in"),
+        ({"app": "json.absent:app"}, "there is no module json.absent in"),
+        ({"command": "a", "directory": "absent"}, "there is no directory"),
+        ({"command": "a", "venv": "."}, "is not a virtual environment"),
+        ({"command": "absent", "host_image": True}, 'the program "absent" is not found'),
+    ],
+)
+async def test_what_a_rule_lacks_fails_the_start(fields, message):
+    with pytest.raises(ConfigurationError, match=f"the rule for web can't run: .*{message}"):
+        await Cluster(programs={"web": fields}).start()
+
+
+def test_a_missing_plain_command_is_a_warning_unless_the_check_is_strict(caplog):
+    rules = [ImageRule(image="web", command="absent")]
+    check_rules(rules)
+    assert "absent" in caplog.text
+    with pytest.raises(ConfigurationError):
+        check_rules(rules, strict=True)
+
+
+def test_a_packaged_application_is_not_started_again_for_a_module(monkeypatch):
+    monkeypatch.setattr(sys, "frozen", True, raising=False)
+    with pytest.raises(ConfigurationError, match="packaged application"):
+        check_rules([ImageRule(image="web", app="json:loads")])
