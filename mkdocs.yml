@@ -43,7 +43,8 @@ nav:
 - Tutorial: docs/start/tutorial.md
 - Embed it in programs and tests:
   - Embedding: docs/start/embedding.md
-  - Running an application: docs/guides/applications.md
+  - Running an existing application: docs/guides/programs.md
+  - Pods as coroutines: docs/guides/applications.md
   - The client: docs/start/client.md
   - Testing operators: docs/start/testing-operators.md
   - Custom resource classes: docs/guides/custom-resources.md
