@@ -201,22 +201,15 @@ def secure_etcd(version: str, directory: Path, pki: Path) -> Server:
     )
 
 
-def etcd_cluster(version: str, directory: Path, count: int) -> list[Server]:
-    """A running etcd with several members."""
+def etcd_members(version: str, directory: Path, count: int) -> list[Server]:
+    """The members of one etcd. They are not started yet."""
     peers = [free_port() for _ in range(count)]
     cluster = ",".join(f"m{number}=http://127.0.0.1:{peer}" for number, peer in enumerate(peers))
-    calm = (
-        "--election-timeout",
-        "1000",
-    )  # on a busy machine, a shorter one ends the term of a healthy leader
-    members = [
+    # On a busy machine, a shorter timeout ends the term of a healthy leader.
+    calm = "--election-timeout", "1000"
+    return [
         _member(version, directory, f"m{number}", peer, cluster, *calm) for number, peer in enumerate(peers)
     ]
-    for member in members:
-        member.launch()
-    for member in members:
-        member.wait()
-    return members
 
 
 def _member(

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.store.etcd_cluster import three_etcds  # noqa: F401  # a fixture
 from tests.store.servers import DISTRO, Server, etcd, share_a_loop
 
 

@@ -14,7 +14,8 @@ from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError,
 from kube.store.kv import Event, WatchBatch
 from tests.etcd.administrator import Administrator
 from tests.etcd.peer.proxy import Proxy
-from tests.store.servers import DEBIAN, DISTRO, Server, etcd, etcd_cluster, free_port
+from tests.store.etcd_cluster import EtcdCluster
+from tests.store.servers import DEBIAN, Server, etcd, free_port
 from tests.store.waiting import slept
 
 
@@ -209,30 +210,15 @@ async def test_a_store_that_is_closed_ends_its_watches(server: Server) -> None:
     assert isinstance(batches[-1].error, StoppedError)
 
 
-async def find_leader(store: Administrator, members: list[Server]) -> Server:
-    """The member whose client URL belongs to the leader."""
-    leader = (await store.status()).leader
-    [info] = [member for member in await store.members() if member.id == leader]
-    [found] = [member for member in members if f"http://{member.endpoint}" in info.client_urls]
-    return found
-
-
-@pytest.fixture
-def three(tmp_path: Path) -> Iterator[list[Server]]:
-    members = etcd_cluster(DISTRO, tmp_path, 3)
-    yield members
-    for member in members:
-        member.kill()
-
-
 @pytest.mark.long
-async def test_a_member_that_hangs_holds_up_neither_reads_nor_watches_for_long(three: list[Server]) -> None:
-    async with connected(*(member.endpoint for member in three), seconds=6.0) as store:
+async def test_a_member_that_hangs_holds_up_neither_reads_nor_watches_for_long(
+    three_etcds: EtcdCluster,
+) -> None:
+    async with connected(*three_etcds.endpoints, seconds=6.0) as store:
         batches: list[WatchBatch] = []
         await store.watch(b"k", sink=batches.append)
         await store.put(b"k", b"1")
-        leader = await find_leader(store, three)
-        hung = next(member for member in three if member is not leader)
+        hung = three_etcds.find_followers()[0]
         hung.pause()
         try:
             done = 0
@@ -252,8 +238,8 @@ async def test_a_member_that_hangs_holds_up_neither_reads_nor_watches_for_long(t
         assert revisions == sorted(set(revisions))
 
 
-async def test_the_leader_moves(three: list[Server]) -> None:
-    async with connected(*(member.endpoint for member in three)) as store:
+async def test_the_leader_moves(three_etcds: EtcdCluster) -> None:
+    async with connected(*three_etcds.endpoints) as store:
         status = await store.status()
         target = next(member for member in status.members if member != status.leader)
         await store.move_leader(target)
@@ -263,13 +249,13 @@ async def test_the_leader_moves(three: list[Server]) -> None:
 
 
 @pytest.mark.long
-async def test_a_leader_that_is_killed_under_load(three: list[Server]) -> None:
-    async with connected(*(member.endpoint for member in three)) as store:
+async def test_a_leader_that_is_killed_under_load(three_etcds: EtcdCluster) -> None:
+    async with connected(*three_etcds.endpoints) as store:
         batches: list[WatchBatch] = []
         await store.watch(b"k", sink=batches.append)
         writer = Writer(store)
         await writer.until(30)
-        (await find_leader(store, three)).kill()
+        three_etcds.find_leader().kill()
         await writer.until(50)
         await writer.stop()
         events = await complete(store, batches)
