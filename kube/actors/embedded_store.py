@@ -147,22 +147,10 @@ async def _start_embedded_store(
 
 async def _finish_compaction(store: EmbeddedStore) -> None:
     """Lets the members free the disk space of a recent compaction. Otherwise, the next start would do that."""
-    with suppress(TimeoutError):
-        async with asyncio.timeout(_MAX_CLEANUP_SECONDS):
-            while _is_freeing_disk_space(store):  # noqa: ASYNC110  # no event covers all members and steps
-                await asyncio.sleep(0.01)
-
-
-def _is_freeing_disk_space(store: EmbeddedStore) -> bool:
-    front = store.front
-    if front.directory is None or front.serving is None:
-        return False
-    compacted = front.serving.machine.kv.compact_revision
-    members = [each.member for each in front.all_replicas() if each.member is not None]
-    return any(
-        each.machine.kv.base_revision < compacted or front.directory.storages[each.id].is_writing_snapshot
-        for each in members
-    )
+    if store.front.directory is not None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_MAX_CLEANUP_SECONDS):
+                await store.defragment()
 
 
 def _raise_failure(system: ActorSystem) -> None:

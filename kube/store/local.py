@@ -318,7 +318,22 @@ class LocalStore(StoreClient):
         )
 
     async def defragment(self) -> None:
-        """Does nothing, because an in-memory store needs no defragmentation."""
+        """Waits until the members in this process have freed the memory and disk space of past compactions."""
+        members = [each.member for each in self.front.all_replicas() if each.member is not None]
+        revision = max((each.machine.kv.compact_revision for each in members), default=0)
+        while self._is_freeing_space(revision):  # noqa: ASYNC110  # no event covers all members and steps
+            await asyncio.sleep(0.01)
+
+    def _is_freeing_space(self, revision: int) -> bool:
+        front = self.front
+        for member in filter(None, (each.member for each in front.all_replicas())):
+            kv = member.machine.kv
+            # Without a leader, a member that has missed the compaction does not learn of it.
+            if kv.base_revision < (revision if front.leader else min(revision, kv.compact_revision)):
+                return True
+            if front.directory is not None and front.directory.storages[member.id].is_writing_snapshot:
+                return True
+        return False
 
     # ---- members
 

@@ -7,6 +7,9 @@ from typing import Any
 
 import pytest
 
+from kube import open_store
+from kube.etcd.protobuf import messages
+from kube.etcd.server.kv_service import KVService
 from kube.store.administration import Alarm, AlarmType
 from kube.store.apply import StateMachine
 from kube.store.errors import CorruptError, NoSpaceError
@@ -168,3 +171,17 @@ async def test_without_a_quota_nothing_is_refused(cluster: Make) -> None:
     store = (await cluster(1, quota_bytes=0)).store
     await store.put(b"k", BIG)
     assert await store.alarms() == ()
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+@pytest.mark.parametrize("is_physical", [False, True], ids=["defrag", "compact --physical"])
+async def test_the_space_of_a_compaction_is_free_when_maintenance_returns(
+    replicas: int, is_physical: bool
+) -> None:
+    async with open_store(replicas=replicas) as store:
+        for _ in range(100):
+            revision = (await store.put(b"k", BIG)).revision
+        await KVService(store).compact(messages.CompactionRequest(revision=revision, physical=is_physical))
+        if not is_physical:
+            await store.defragment()
+        assert (await store.status()).db_size < 3 * len(BIG)

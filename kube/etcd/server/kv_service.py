@@ -56,10 +56,9 @@ class KVService(GrpcService):
         return build_txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
-        """Compacts the store. The request's ``physical`` flag is ignored, because this call always waits
-        until the compacted revisions are unreadable.
-        """
         await self.store.compact(request.revision)
+        if request.physical:
+            await self.store.defragment()
         return messages.CompactionResponse(header=await self.build_current_response_header())
 
 
