@@ -33,9 +33,15 @@ class ClusterStore:
         EtcdURLError, MissingGrpcDependencyError or SnapshotError.
         """
         given = self._config.store
+        if given is None:
+            return await self._start_local_store(system, rng)
         if isinstance(given, (str, Etcd3Config)):
-            return await connect_to_etcd(given, system.clock, self._parts)
-        return given if given is not None else await self._start_local_store(system, rng)
+            given = await connect_to_etcd(given, system.clock, self._parts)
+        # A cluster whose client of etcd has failed for good can serve nothing, so it stops with that error.
+        if (callbacks := getattr(given, "failure_callbacks", None)) is not None:
+            callbacks.append(system.on_root_failed)
+            self._front.callback(callbacks.remove, system.on_root_failed)
+        return given
 
     async def stop_etcd_server(self) -> None:
         self.etcd_address = None

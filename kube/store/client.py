@@ -21,7 +21,7 @@ from kube.store.kv import (
     WatchStream,
     prefix_end,
 )
-from kube.store.locks import HeldLock, LockWaiterQueue, hold_lease, hold_lock
+from kube.store.locks import HeldLock, LockWaiterQueue, hold_lease, hold_lock, watch_deletion
 
 
 class PendingWatch(Coroutine[Any, Any, WatchStream]):
@@ -75,6 +75,9 @@ class StoreClient(Store):
         sink: WatchSink | None,
         patient: bool,
     ) -> WatchStream: ...
+
+    async def _watch_lock_key(self, key: bytes, start: int) -> WatchStream:
+        return await watch_deletion(self, key, start)
 
     @abstractmethod
     def read(self, request: Range, *, serializable: bool = False) -> Coroutine[Any, Any, RangeResult]:
@@ -203,6 +206,7 @@ class StoreClient(Store):
             to_bytes("value", value),
             ttl=to_ttl(parse_positive_duration(ttl, "ttl")),
             seconds=seconds,
+            watch=self._watch_lock_key,
         )
 
     async def get_elected(self, name: str | bytes) -> bytes | None:

@@ -6,10 +6,10 @@ single waiter. etcd's client libraries use the same keys, so they interoperate w
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation, wait_for_task
@@ -39,6 +39,7 @@ from kube.store.kv import (
     Store,
     Txn,
     WatchFilter,
+    WatchStream,
     prefix_end,
 )
 
@@ -49,6 +50,9 @@ successor starts.
 """
 _LEASE_IS_GONE: Final = "the lease expired or was revoked"
 _KEY_IS_GONE: Final = "its key was deleted, or its lease ended"
+
+WatchDeletion: TypeAlias = Callable[[bytes, int], Awaitable[WatchStream]]
+"""Starts a watch for the deletion of one key, from a revision on."""
 
 
 class HeldLock:
@@ -84,8 +88,9 @@ class LockWaiterQueue:
     plus a slash.
     """
 
-    def __init__(self, store: Store, name: bytes) -> None:
+    def __init__(self, store: Store, name: bytes, watch: WatchDeletion | None = None) -> None:
         self._store = store
+        self._watch = watch or partial(watch_deletion, store)
         self._name = name
         self.prefix = name + b"/"
 
@@ -137,15 +142,36 @@ class LockWaiterQueue:
                 )
             try:
                 async with asyncio.timeout_at(deadline):
-                    await _wait_for_possible_deletion(self._store, previous.key, revision)
+                    await self._wait_for_possible_deletion(previous.key, revision)
             except TimeoutError:
                 raise TimeoutError(f"the lock {self._name!r} was not free within {seconds} s") from None
-        if not (await self._store.txn(Txn((waiter.guard,)))).succeeded:
+        if await self._confirm_key(waiter) is None:
             raise LockLostError(_KEY_IS_GONE, self._name)
+
+    async def wait_until_deleted(self, waiter: HeldLock) -> None:
+        while (revision := await self._confirm_key(waiter)) is not None:
+            await self._wait_for_possible_deletion(waiter.key, revision)
+
+    async def _confirm_key(self, waiter: HeldLock) -> int | None:
+        """Returns the current revision if the waiter still has its key."""
+        found = await self._store.range(waiter.key, keys_only=True)
+        return found.revision if found.kvs and found.kvs[0].create_revision == waiter.revision else None
+
+    async def _wait_for_possible_deletion(self, key: bytes, revision: int) -> None:
+        """Also returns if a compaction hides what happened after ``revision``, so the caller must read the key again."""
+        with suppress(CompactedError):
+            await _take_first_event(await self._watch(key, revision + 1))
+
+
+async def watch_deletion(store: Store, key: bytes, start: int) -> WatchStream:
+    return await store.watch(key, b"", start, filters=(WatchFilter.NOPUT,))
 
 
 async def wait_for_event(store: Store, key: bytes, end: bytes, start: int, skip: WatchFilter) -> Event:
-    watch = await store.watch(key, end, start, filters=(skip,))
+    return await _take_first_event(await store.watch(key, end, start, filters=(skip,)))
+
+
+async def _take_first_event(watch: WatchStream) -> Event:
     try:
         while True:
             for event in (await watch.next()).events:
@@ -154,23 +180,24 @@ async def wait_for_event(store: Store, key: bytes, end: bytes, start: int, skip:
         watch.cancel()
 
 
-async def _wait_for_possible_deletion(store: Store, key: bytes, revision: int) -> None:
-    """Also returns if a compaction hides what happened after ``revision``, so the caller must read the key again."""
-    with suppress(CompactedError):
-        await wait_for_event(store, key, b"", revision + 1, WatchFilter.NOPUT)
-
-
 @asynccontextmanager
 async def hold_lock(
-    store: Store, clock: Clock, name: bytes, value: bytes, *, ttl: int, seconds: float | None
+    store: Store,
+    clock: Clock,
+    name: bytes,
+    value: bytes,
+    *,
+    ttl: int,
+    seconds: float | None,
+    watch: WatchDeletion,
 ) -> AsyncIterator[HeldLock]:
     """Implements ``StoreClient.lock`` and ``election``. Revoking the lease releases the lock."""
     lost = partial(LockLostError, name=name)
-    queue = LockWaiterQueue(store, name)
+    queue = LockWaiterQueue(store, name, watch)
     async with hold_lease(store, clock, ttl, lost) as lease:
         held = await queue.enqueue(lease.id, value)
         await queue.wait_until_first(held, seconds)
-        async with _cancel_block_on_loss(_watch_holder_key(store, clock, held), lost):
+        async with _cancel_block_on_loss(_watch_holder_key(queue, clock, held), lost):
             yield held
         # The watch may not have reported a deletion yet.
         try:
@@ -232,18 +259,17 @@ async def _renew_lease(store: Store, clock: Clock, lease: LeaseGrant, renewed_at
             renewed_at = now
 
 
-async def _watch_holder_key(store: Store, clock: Clock, held: HeldLock) -> str:
+async def _watch_holder_key(queue: LockWaiterQueue, clock: Clock, held: HeldLock) -> str:
     """Waits until the lock is lost, and returns the reason."""
     while True:
         try:
-            found = await store.txn(Txn((held.guard,)))
-            if not found.succeeded:
-                return _KEY_IS_GONE
-            await _wait_for_possible_deletion(store, held.key, found.revision)
+            await queue.wait_until_deleted(held)
         except StoppedError:
             return "the store has stopped"
         except StoreError:  # the lease's TTL limits how long an outage may last
             await clock.sleep(_RETRY_SECONDS)
+        else:
+            return _KEY_IS_GONE
 
 
 @asynccontextmanager

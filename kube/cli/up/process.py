@@ -81,6 +81,8 @@ async def run_cluster_until_stopped(
             with _ignore_full_disk():
                 print_ready_message(facts, path, as_json=as_json)
             await run_until_stopped(stopped, running.wait(), *beside)
+    except StoreError as error:
+        raise CommandError(str(error)) from None
     finally:
         if page is not None:
             await page.stop()

@@ -26,6 +26,7 @@ from kube.etcd.client.errors import (
     EMPTY_REQUEST_CONTEXT,
     AccessDeniedError,
     ConnectionLostError,
+    PermissionDeniedError,
     RequestErrorContext,
     StaleTokenError,
     StoreReplacedError,
@@ -55,6 +56,8 @@ _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
 _REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
 """The gRPC methods that are linearizable."""
+NO_OP: Final = messages.RequestOp(request_txn=messages.TxnRequest())
+"""An operation that changes nothing and needs no permission, but makes etcd send its transaction through Raft."""
 
 
 class EtcdClient:
@@ -75,7 +78,8 @@ class EtcdClient:
         self.cluster_id = self.member_id = self.raft_term = 0
         self.revision = 0
         self.compact_revision = 0
-        self._probe = messages.RangeRequest(key=config.prefix or b"\0", count_only=True)
+        self._probe_key = config.prefix or b"\0"
+        """The key that is read to learn the revision. It is empty if the user may not read it."""
         self._login = AuthTokenCache()
         self._reads = 0
         self._shared: asyncio.Future[int | StoreError] | None = None
@@ -274,7 +278,7 @@ class EtcdClient:
     async def _read_revision(self) -> int:
         self._reads += 1
         try:
-            response = await self.call(KV + "Range", self._probe)
+            response = await self._probe_revision()
         finally:
             self._reads -= 1
             if self._shared is not None and not self._tasks.closed:
@@ -282,6 +286,21 @@ class EtcdClient:
                 self._tasks.start(self._read_revision_for_waiters(shared), name="revision")
         revision: int = response.header.revision
         return revision
+
+    async def _probe_revision(self) -> Any:
+        if self._probe_key:
+            try:
+                return await self.count_keys(self._probe_key)
+            except PermissionDeniedError:
+                self._probe_key = b""
+        return await self.call(KV + "Txn", messages.TxnRequest(success=[NO_OP]))
+
+    async def count_keys(self, key: bytes, range_end: bytes = b"", *, serializable: bool = False) -> Any:
+        """Returns etcd's RangeResponse. The keys must include the prefix."""
+        request = messages.RangeRequest(
+            key=key, range_end=range_end, count_only=True, serializable=serializable
+        )
+        return await self.call(KV + "Range", request)
 
     async def _read_revision_for_waiters(self, shared: "asyncio.Future[int | StoreError]") -> None:
         response: int | StoreError = StoppedError()

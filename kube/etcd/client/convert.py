@@ -49,10 +49,6 @@ class EtcdMessageConverter:
         """Added to outgoing keys, and stripped from incoming keys."""
         self._cut = len(prefix)
         self._all_end = prefix_end(prefix)
-        self.scope = (prefix, self._all_end) if prefix else (ALL_KEYS_END, ALL_KEYS_END)
-        """The (key, range_end) pair that covers all keys with the prefix."""
-        self.pulse = prefix or ALL_KEYS_END
-        """A dummy key. The client writes it to advance the revision of idle watches."""
 
     # ---- keys
 

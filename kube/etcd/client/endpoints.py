@@ -31,6 +31,7 @@ _OPTIONS: Final = (
     ("grpc.max_reconnect_backoff_ms", 1_000),
     ("grpc.keepalive_time_ms", 10_000),  # etcd rejects pings more frequent than every 5 s
     ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.http2.ping_timeout_ms", 5_000),
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.enable_http_proxy", 0),  # grpc would use a proxy even for localhost
     ("grpc.use_local_subchannel_pool", 1),  # don't share connections with other gRPC channels in this process

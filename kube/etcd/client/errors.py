@@ -53,6 +53,10 @@ class AccessDeniedError(StoreError):
         return self.detail
 
 
+class PermissionDeniedError(AccessDeniedError):
+    """The user has logged in, but none of its roles allows the request."""
+
+
 class StaleTokenError(AccessDeniedError):
     """The token has expired, or etcd's users have changed. The request was not applied, and a client with a
     password can log in again.
@@ -136,7 +140,7 @@ _AUTH_ERROR_BY_MESSAGE: Final[Mapping[str, type[AccessDeniedError]]] = {
     "etcdserver: user name is empty": StaleTokenError,  # auth was enabled after the client connected
     "etcdserver: authentication is not enabled": LoginNotNeededError,
     "etcdserver: authentication failed": AccessDeniedError,
-    "etcdserver: permission denied": AccessDeniedError,
+    "etcdserver: permission denied": PermissionDeniedError,
 }
 _NOT_CONNECTED: Final = ("failed to connect to all addresses", "DNS resolution failed", "name resolution")
 _TOO_LARGE: Final = "message larger than max"

@@ -1,6 +1,6 @@
 """Distributes the events of one etcd watch stream (the "feed") to all of this client's watches.
 
-The feed carries every change under the key prefix, so its revision is valid for watches on any key range.
+The feed carries every change in its scope, so its revision is valid for watches on any key range within that.
 This module does no I/O; the ``watches`` module reads the stream.
 """
 
@@ -187,6 +187,15 @@ class WatchEventFeed:
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None
+
+    def report_known_progress(self) -> None:
+        """Answers the pending progress requests with the revisions reached so far."""
+        for subscription in self.watches_awaiting_progress():
+            if subscription.joined:
+                self.request_progress(subscription, self.position)
+            else:
+                self._clear_progress_request(subscription)
+                subscription.deliver_batch_or_end_on_error(WatchBatch((), subscription.next_revision - 1))
 
     def _clear_progress_request(self, subscription: SharedFeedWatch) -> None:
         subscription.wanted = 0

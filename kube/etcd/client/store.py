@@ -1,22 +1,24 @@
 """Implements the store interface of ``kv.py`` on a real etcd."""
 
 import sys
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import suppress
 
 import grpc
 import grpc.aio
 from msgspec.structs import replace
 
 from kube.base.clock import Clock, get_underlying_clock
-from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, EtcdClient
+from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, NO_OP, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import EtcdMessageConverter
-from kube.etcd.client.errors import AccessDeniedError, RequestErrorContext
+from kube.etcd.client.errors import AccessDeniedError, PermissionDeniedError, RequestErrorContext
+from kube.etcd.client.scopes import Scope, iter_shared_scopes
 from kube.etcd.client.watches import WatchManager
 from kube.etcd.protobuf import messages
 from kube.store.arguments import coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
 from kube.store.client import StoreClient
-from kube.store.errors import EmptyKeyError, FutureRevisionError, LeaseNotFoundError
+from kube.store.errors import EmptyKeyError, FutureRevisionError, LeaseNotFoundError, StoreError
 from kube.store.kv import (
     DeleteRange,
     DeleteRangeResult,
@@ -54,11 +56,18 @@ class Etcd3Store(StoreClient):
         """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError if a
         certificate can't be read.
         """
-        self._client = EtcdClient(config, clock, lambda error: self._watches.on_store_replaced(error))  # noqa: PLW0108  # _watches is set below
+        self._client = EtcdClient(config, clock, self._fail)
+        self.failure_callbacks: list[Callable[[StoreError], None]] = []
+        """These are called if the client stops working for good, because etcd was replaced."""
         self.config = config
         self._lease_clock = get_underlying_clock(clock)  # etcd's time goes on while this process stalls
         self._convert = EtcdMessageConverter(config.prefix)
         self._watches: WatchManager = WatchManager(self._client, self._convert, clock)
+
+    def _fail(self, error: StoreError) -> None:
+        self._watches.on_store_replaced(error)
+        for callback in self.failure_callbacks:
+            callback(error)
 
     async def ready(self) -> None:
         """Raises StoreError if no endpoint responds within the request timeout."""
@@ -110,7 +119,12 @@ class Etcd3Store(StoreClient):
             revision=max((op.revision for op in _flatten_ops(txn) if isinstance(op, Range)), default=0),
             size=request_size(txn),
         )
+        only_compares = not (txn.success or txn.failure)
+        if only_compares:  # a member would answer it from its own state, which may lag
+            request.success.append(NO_OP)
         response = await self._client.call(KV + "Txn", request, asked, is_write=has_writes(txn))
+        if only_compares:
+            response.ClearField("responses")
         return self._convert.to_txn_result(response)
 
     async def optimistic_put(
@@ -178,6 +192,9 @@ class Etcd3Store(StoreClient):
             sink=sink,
         )
 
+    async def _watch_lock_key(self, key: bytes, start: int) -> WatchStream:
+        return await self._watches.watch(key, b"", start, filters=(WatchFilter.NOPUT,), is_narrow=True)
+
     # ---- leases
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
@@ -231,12 +248,10 @@ class Etcd3Store(StoreClient):
 
     async def status(self) -> StoreStatus:
         """Returns the status of whichever etcd member responds. ``compact_revision`` is the latest one known
-        to this client.
+        to this client, and ``keys`` is 0 if the user may not count them.
         """
         client = self._client
-        key, range_end = self._convert.scope
-        count = messages.RangeRequest(key=key, range_end=range_end, count_only=True, serializable=True)
-        counted = await client.call(KV + "Range", count)
+        keys = await self._count_keys()
         known = StoreStatus(
             member=client.member_id,
             members=(client.member_id,),
@@ -244,9 +259,9 @@ class Etcd3Store(StoreClient):
             raft_term=client.raft_term,
             raft_index=0,
             raft_applied_index=0,
-            revision=counted.header.revision,
+            revision=client.revision,
             compact_revision=client.compact_revision,
-            keys=counted.count,
+            keys=keys,
             db_size=0,
             db_size_in_use=0,
         )
@@ -272,6 +287,16 @@ class Etcd3Store(StoreClient):
             is_learner=status.isLearner,
             errors=tuple(status.errors),
         )
+
+    async def _count_keys(self) -> int:
+        prefix = self.config.prefix
+        for scope in iter_shared_scopes(prefix, Scope(prefix + b"/", b"")):
+            with suppress(PermissionDeniedError):
+                return int(
+                    (await self._client.count_keys(scope.key, scope.range_end, serializable=True)).count
+                )
+        await self.ready()  # the caller needs the header of a response
+        return 0
 
 
 def _to_optimistic_result(result: TxnResult) -> OptimisticResult:

@@ -147,7 +147,7 @@ def _drop_events_before(revision: int, events: list[Any]) -> list[Any]:
 def _cancellation_error(response: Any, next_revision: int) -> StoreError:
     if response.compact_revision:
         return CompactedError(next_revision, response.compact_revision)
-    reason = response.cancel_reason
+    reason = response.cancel_reason.rpartition(" desc = ")[2]  # etcd may format it as a gRPC status
     return error_from_message(reason, RequestErrorContext(revision=next_revision)) or UnexpectedError(
         "CANCELLED", reason
     )

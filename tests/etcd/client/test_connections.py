@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kube import Cluster, open_store
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.errors import StoreReplacedError, UnreachableError
@@ -323,3 +324,15 @@ async def test_callers_that_share_a_request_share_its_failure(server: Server) ->
         await asyncio.sleep(0)
     ended = await asyncio.gather(*pending, return_exceptions=True)
     assert all(isinstance(each, (int, StoreError, asyncio.CancelledError)) for each in ended)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("by_url", [True, False], ids=["a URL", "a client"])
+async def test_a_cluster_stops_with_an_error_when_its_etcd_is_replaced(server: Server, by_url: bool) -> None:
+    url = f"etcd://{server.endpoint}"
+    async with open_store(url) as store, Cluster(nodes=1, store=url if by_url else store) as cluster:
+        server.kill()
+        server.lose_data()
+        server.start()
+        with pytest.raises(StoreReplacedError):
+            await asyncio.wait_for(cluster.wait(), 60)

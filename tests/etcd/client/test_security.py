@@ -117,7 +117,7 @@ async def test_users_and_their_permissions(server: Server) -> None:
         with pytest.raises(AccessDeniedError, match="permission denied"):
             await store.put(b"/others", b"")
         with pytest.raises(AccessDeniedError, match="permission denied"):
-            await (await store.watch(b"/mine/k", b"", 2)).next()
+            await (await store.watch(b"/others", b"", 2)).next()
     for url in (f"etcd://kube:wrong@{server.endpoint}", f"etcd://{server.endpoint}"):
         async with connected(parse_url(url)) as store:
             with pytest.raises(AccessDeniedError):

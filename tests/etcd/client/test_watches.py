@@ -42,15 +42,16 @@ def once_the_revision_is_known(
     """Calls ``then`` after the first request of a new watch is answered, but before its stream is open.
     Counts those answers.
     """
-    answered, ask = asyncio.Semaphore(0), store._client.current_revision
+    answered, ask = asyncio.Semaphore(0), store._client.count_keys
 
-    async def asked() -> int:
-        revision = await ask()
+    async def asked(key: bytes) -> object:
+        response = await ask(key)
         then()
         answered.release()
-        return revision + ahead
+        response.header.revision += ahead
+        return response
 
-    store._client.current_revision = asked  # type: ignore[method-assign]  # this is between two requests of the same call
+    store._client.count_keys = asked  # type: ignore[method-assign]  # this is between two requests of the same call
     return answered
 
 
