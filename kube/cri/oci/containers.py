@@ -81,6 +81,7 @@ class ContainerManager:
         self._bundler = BundleWriter(machine, shared, clock, folder)
         self._containers: dict[str, Container] = {}
         self._tasks = TaskOwner("containers")
+        self._is_refreshing = False
 
     async def start(self, *, is_new: bool) -> None:
         """Recovers the containers that a previous process created. ``is_new`` means that the node's
@@ -110,6 +111,9 @@ class ContainerManager:
         engine = self._engines[self._sandboxes[record.sandbox_id].handler]
         made = Container(record, folder, engine, clock=self._clock, tasks=self._tasks, on_exit=self._on_exit)
         self._containers[record.status.id] = made
+        if record.config.image_ref.startswith(host_images.PREFIX) and not self._is_refreshing:
+            self._is_refreshing = True
+            self._tasks.start(host_images.refresh_host_files(self._machine), name="refresh")
         return made
 
     async def aclose(self) -> None:

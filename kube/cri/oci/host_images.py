@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+from subprocess import PIPE
 from typing import Final, Protocol
 
 from msgspec.structs import replace
@@ -130,3 +131,13 @@ async def mount_host_rootfs(
     }
     program = (sys.executable, "-I", "-S", host_root.__file__)
     await machine.run(*program, stdin=json.dumps(plan).encode(), cwd=bundle)
+
+
+async def refresh_host_files(machine: NodeLinuxNamespaces) -> None:
+    """Lets the node's containers see the files that were replaced on the host, until cancelled."""
+    process = await machine.spawn(sys.executable, "-I", "-S", host_root.__file__, "refresh", stdin=PIPE)
+    try:
+        await process.wait()
+    finally:
+        process.close_pipes()
+        await process.wait()

@@ -11,14 +11,18 @@ First, a directory that contains a mount can't be overlaid. Such directories are
 
 Second, directories owned by the host's root user can't be written to. The parent directories of the
 container's mount points are therefore created in the overlay's upper layer in advance.
+
+An overlay caches its look-ups, so it would not see a file that an editor replaces by renaming. With the argument
+``refresh``, the script drops that cache every second in the overlays with the user's code, until stdin closes.
 """
 
 import ctypes
 import json
 import os
+import select
 import stat
 import sys
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import count
 from pathlib import Path
 from typing import Final, TypedDict
@@ -30,6 +34,8 @@ _ALWAYS_WRITABLE_DIRS: Final = (Path("/var"), Path("/var/tmp"))  # noqa: S108  #
 _READ_ONLY, _REMOUNT, _BIND, _PRIVATE = 0x1, 0x20, 0x1000, 0x4_0000
 _LOCKED_MOUNT_FLAGS: Final = 0xE
 """The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
+_CODE_OVERLAY_NAME: Final = "kube-host-code"
+_REFRESH_SECONDS: Final = 1.0
 _MNT_DETACH: Final = 2
 _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
 
@@ -56,10 +62,7 @@ class _RootfsBuilder:
         self._scratch = bundle / "upper"
         self._numbers = count()
         self._overlays: list[Path] = []
-        self._mounts = {
-            Path(os.fsdecode(os.fsencode(line.split()[4]).decode("unicode_escape").encode("latin-1")))
-            for line in plan["mountinfo"].splitlines()
-        }
+        self._mounts = {_parse_mount_point(line) for line in plan["mountinfo"].splitlines()}
         self._targets = {_resolve_host_path(path): source for path, source in plan["targets"].items()}
         code = set(map(_resolve_host_path, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # os.path.isdir never raises
@@ -138,7 +141,8 @@ class _RootfsBuilder:
         lower = os.open(path, os.O_RDONLY)
         try:
             options = f"lowerdir=/proc/self/fd/{lower},upperdir=upper,workdir=work{self._plan['options']}"
-            _mount("overlay", self._path_in_rootfs(path), "overlay", 0, options)
+            name = _CODE_OVERLAY_NAME if path in self._open else "overlay"
+            _mount(name, self._path_in_rootfs(path), "overlay", 0, options)
         finally:
             os.close(lower)
         self._overlays.append(self._path_in_rootfs(path))
@@ -161,6 +165,12 @@ class _RootfsBuilder:
             else:
                 place.mkdir(mode)
                 place.chmod(mode)
+
+
+def _parse_mount_point(mountinfo_line: str) -> Path:
+    return Path(
+        os.fsdecode(os.fsencode(mountinfo_line.split()[4]).decode("unicode_escape").encode("latin-1"))
+    )
 
 
 def _resolve_host_path(path: str) -> Path:
@@ -192,7 +202,26 @@ def _remount_read_only(place: Path) -> None:
     _mount("none", place, "", _REMOUNT | _BIND | _READ_ONLY | os.statvfs(place).f_flag & _LOCKED_MOUNT_FLAGS)
 
 
+def _refresh_code_overlays() -> None:
+    """A remount drops the cached look-ups of all files that are not in use."""
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).splitlines():
+        if f" - overlay {_CODE_OVERLAY_NAME} " not in line:
+            continue
+        with suppress(OSError), ExitStack() as stack:  # the container may just have been removed
+            root = os.open(_parse_mount_point(line), os.O_PATH)
+            stack.callback(os.close, root)
+            device = os.fstat(root).st_dev
+            # The container could have replaced the path with a link to another file system.
+            if f"{os.major(device)}:{os.minor(device)}" == line.split()[2]:
+                flags = os.statvfs(root).f_flag & (_LOCKED_MOUNT_FLAGS | _READ_ONLY)
+                _mount("none", Path(f"/proc/self/fd/{root}"), "", _REMOUNT | flags)
+
+
 def main() -> None:
+    if sys.argv[1:] == ["refresh"]:
+        while not select.select([sys.stdin], [], [], _REFRESH_SECONDS)[0]:
+            _refresh_code_overlays()
+        return
     os.umask(0o022)
     try:
         _RootfsBuilder(Path.cwd(), json.load(sys.stdin)).build()

@@ -120,6 +120,21 @@ async def test_a_pod_with_a_host_image_is_a_container(
         )
 
 
+async def test_a_pod_sees_a_file_that_was_saved_by_renaming(real_node: None, tmp_path: Path) -> None:
+    (tmp_path / "app.py").write_text("old")
+    async with running(
+        runtime="process", programs={"app": {"host_image": True, "directory": tmp_path}}
+    ) as client:
+        probe = {"exec": {"command": ["cat", "app.py"]}, "periodSeconds": 1, "timeoutSeconds": 60}
+        script = "until grep new app.py; do sleep 0.2; done"
+        await create(client, "app", image="app", command=["sh", "-c", script], readinessProbe=probe)
+        await client.wait_for("pod/app", timeout=120)
+        (tmp_path / "saved").write_text("new")
+        (tmp_path / "saved").replace(tmp_path / "app.py")
+        await client.wait_for("pod", "app", "Succeeded", timeout=120)
+        assert await client.logs("app") == "new\n"
+
+
 async def print_name(pod: Any) -> None:
     pod.log(f"{pod.path(pod.args[0]).name}")
 
