@@ -51,6 +51,7 @@ check: lint types-linux
 release-check: types-darwin types-win32 test-mutants
 	.ci/wheels
 	.ci/like-macos $(PYTEST) -m 'not long and not slow'
+	.ci/like-macos $(PYTEST) tests/platforms/installed/first_steps.py -k orders
 	.ci/wine tests
 
 test-mutants: $(DEV)

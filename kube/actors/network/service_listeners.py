@@ -321,6 +321,8 @@ class LoopbackServiceNetwork(PodNetwork):
         self, pod: ProgramPod | None, target: _Target, address: Address = (LOOPBACK, 0)
     ) -> Address:
         self._ensure_watching()
+        if pod is not None and pod.is_removed:
+            raise OSError(errno.ENETDOWN, "the pod has been removed")
         if target not in self._listeners:
             forward = partial(self._forward, (target.name, target.port))
             self._listeners[target] = _Listener(forward, address, EndpointBalancer(self._rng), self._tasks)

@@ -96,7 +96,7 @@ def check_references(rule: ImageRule, variables: Mapping[str, str]) -> None:
 
 def adapt_to_container(rule: ImageRule, container: ContainerConfig) -> tuple[list[str], dict[str, str]]:
     """Returns the entry point and the overriding variables on a real node. Raises RuntimeServiceError."""
-    variables = dict(container.envs)
+    variables = dict(container.envs) | {"POD_HOST": "0.0.0.0"}
     check_references(rule, variables)
     words = build_entry_point(rule)
     words[1:] = [expand_references(each, variables) for each in words[1:]]

@@ -1,6 +1,7 @@
 """The network of pods whose programs run on the host."""
 
 import asyncio
+import errno
 import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
@@ -42,6 +43,7 @@ class PodNetwork:
             self._pods_by_ip.setdefault(ip, []).append(pod)
 
     def remove_pod(self, pod: ProgramPod) -> None:
+        pod.is_removed = True
         for ip in pod.ips:
             self._pods_by_ip[ip].remove(pod)
             if not self._pods_by_ip[ip]:
@@ -76,6 +78,8 @@ class PodNetwork:
         return self._ensure_host_port(pod, port)
 
     def _ensure_host_port(self, pod: ProgramPod, port: int) -> int:
+        if pod.is_removed:
+            raise OSError(errno.ENETDOWN, "the pod has been removed")
         if port not in pod.host_ports:
             pod.host_ports[port] = self._ports.allocate()
         return pod.host_ports[port]

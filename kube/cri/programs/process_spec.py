@@ -9,6 +9,7 @@ from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import bootstrap, entry_points
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.peers import PeerDirectory, PeerRewriter
+from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 
@@ -63,7 +64,7 @@ class ProcessSpec:
         own = self._peers.rewrite_environment(self._rewriter.rewrite_environment(given))
         self._rewritten += sorted(name for name in given if own.get(name) != given[name])
         own |= node_variables
-        self._references = own | self._link_referenced_hosts(own)
+        self._references = own | self._link_referenced_hosts(own) | {"POD_HOST": LOOPBACK}
         of_rule = entry_points.build_rule_environment(
             rule, self._container, self._references, self._host_port
         )

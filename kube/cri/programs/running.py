@@ -165,6 +165,8 @@ class ProgramPod(Struct, eq=False):
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
     """The running programs, by container name."""
+    is_removed: bool = False
+    """A task that outlives its pod must not take ports, because nothing would release them."""
     added_at: float = 0.0
     """The event loop's time when the pod joined the network."""
 

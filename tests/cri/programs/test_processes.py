@@ -110,6 +110,15 @@ async def test_a_rules_virtual_environment_needs_no_kube_actors(tmp_path):
         assert await read_result(cluster, "web") == str(tmp_path / "env")
 
 
+@pytest.mark.parametrize("keyword", ["def", "async def"])
+async def test_a_main_function_runs_and_gives_the_exit_code(tmp_path, keyword):
+    (tmp_path / "job.py").write_text(f"{keyword} main(): return 3")
+    rule = {"app": "job:main()", "directory": tmp_path}
+    async with Cluster(programs={"web": rule}, manifests=build_pod(spec=ONCE)) as cluster:
+        pod = await cluster.client.wait_for("pod/web", "Failed", timeout=SECONDS)
+    assert pod.status.container_statuses[0].state.terminated.exit_code == 3
+
+
 async def test_a_pods_command_replaces_the_entry_point_of_a_host_image_only(monkeypatch):
     monkeypatch.setenv("TOKEN", "secret")
     entry_point = python("print('entry point')")
@@ -321,3 +330,20 @@ async def test_kube_up_applies_manifests_and_prints_where_they_are_served(tmp_pa
         await process.communicate()
     with pytest.raises(ProcessLookupError):
         os.kill(pid, 0)
+
+
+async def test_code_that_outlives_its_pod_gets_no_port_and_no_address():
+    started = asyncio.Future()
+
+    async def leak(pod):
+        started.set_result(pod)
+        await idle(pod)
+
+    async with Cluster(programs={"web": leak}, manifests=build_pod()) as cluster:
+        pod = await started
+        await cluster.client.delete("pod/web")
+        await cluster.client.wait_for_deletion("pod/web")
+        with pytest.raises(OSError, match="has been removed"):
+            pod.port(80)
+        with pytest.raises(OSError, match="has been removed"):
+            await pod.address("web", 80)

@@ -170,6 +170,58 @@ def test_a_command_behind_a_service_keeps_its_claim_across_a_restart(runner, hom
     assert [runner.run(visit()), runner.run(visit())] == [b"1", b"2"]
 
 
+ORDERS_API = """
+import contextlib, os, pathlib, fastapi
+data = pathlib.Path(os.environ["DATA"])
+@contextlib.asynccontextmanager
+async def lifespan(_):
+    yield
+    (data / "stopped-gracefully").touch()
+app = fastapi.FastAPI(lifespan=lifespan)
+@app.get("/{name}")
+def place(name: str):
+    (data / name).touch()
+    return sorted(os.listdir(data))
+"""
+ORDERS_WORKER = """
+import os, sys, urllib.request
+print(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(os.environ["API"] + sys.argv[1]).read().decode())
+"""
+ORDERS = """
+{apiVersion: v1, kind: Service, metadata: {name: api}, spec: {selector: {app: api}, ports: [{port: 80, targetPort: 8000}]}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: api}, spec: {selector: {matchLabels: {app: api}},
+ template: {metadata: {labels: {app: api, version: VERSION}}, spec: {volumes: [{name: data, persistentVolumeClaim: {claimName: data}}],
+  containers: [{name: main, image: api, env: [{name: DATA, value: /data}], volumeMounts: [{name: data, mountPath: /data}],
+   readinessProbe: {tcpSocket: {port: 8000}, periodSeconds: 1}, startupProbe: {exec: {command: [python, -V]}, periodSeconds: 1, timeoutSeconds: 99}}]}}}}
+"""
+ORDER = """{apiVersion: v1, kind: Pod, metadata: {name: VERSION}, spec: {restartPolicy: OnFailure, containers: [
+  {name: main, image: api, command: [python, worker.py, VERSION], env: [{name: API, value: "http://api/"}]}]}}"""
+
+
+def test_an_existing_application_keeps_its_orders_in_a_rollout(runner):
+    Path("api.py").write_text(ORDERS_API)
+    Path("worker.py").write_text(ORDERS_WORKER)
+
+    async def roll_out():
+        async with Cluster(programs={"api": "host-image api:app"}) as cluster:
+            client = cluster.client
+            for version in ("first", "second"):
+                old = await client.list("pods", label_selector="app=api")
+                await client.apply(ORDERS.replace("VERSION", version))
+                await client.wait_for("deployment/api", timeout=TIMEOUT)
+                for pod in old:
+                    await client.wait_for_deletion(pod, timeout=TIMEOUT)
+                await client.apply(ORDER.replace("VERSION", version))
+                await client.wait_for("pod", version, "Succeeded", timeout=TIMEOUT)
+            return await client.logs("second")
+
+    assert runner.run(roll_out()).strip() == '["first","second","stopped-gracefully"]'
+
+
 @pytest.mark.skipif(sys.platform != "win32", reason="only Windows has a second event loop")
 def test_the_services_template_updates_without_loss_on_the_selector_loop():
     run(KUBE, "init", "services", ".")

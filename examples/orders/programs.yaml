@@ -1,0 +1,10 @@
+# Install Postgres, Redis, and the packages fastapi, psycopg and redis. Then, in this directory:
+#   kube up -f k8s --programs programs.yaml --data-dir data
+orders/api: api:app
+orders/worker: worker:main()
+postgres:
+  hostImage: true
+  command: sh postgres.sh -h $(POD_HOST)
+  environment:
+    PGPORT: $(POD_PORT_5432)
+redis: host-image redis-server --bind $(POD_HOST) --port 6379 --protected-mode no --dir /data

@@ -1,0 +1,119 @@
+"""An application that does not import kube loses no order, with real Postgres and Redis."""
+
+import asyncio
+import json
+import os
+import shutil
+import sys
+from contextlib import asynccontextmanager, suppress
+from itertools import count
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from kube import Cluster
+from tests.e2e.harness import missing
+
+pytestmark = pytest.mark.long
+
+EXAMPLE = Path(__file__).parents[2] / "examples" / "orders"
+SECONDS = 300
+
+
+@pytest.fixture(autouse=True)
+def _servers(monkeypatch):
+    for program in ("pg_isready", "redis-server"):
+        if not shutil.which(program):
+            missing(program, "apt install postgresql redis-server")
+    monkeypatch.chdir(EXAMPLE)
+    monkeypatch.delenv("VIRTUAL_ENV", raising=False)
+
+
+class Customer:
+    def __init__(self):
+        self.acknowledged, self.failures = [], []
+        self._numbers = count()
+
+    @asynccontextmanager
+    async def ordering(self, address):
+        async with asyncio.TaskGroup() as tasks:
+            task = tasks.create_task(self._order_forever(address))
+            await self.wait_for_more()
+            self.failures.clear()
+            yield
+            task.cancel()
+
+    async def _order_forever(self, address):
+        for name in map(str, self._numbers):
+            try:
+                async with aiohttp.request("PUT", f"http://{address}/orders/{name}", raise_for_status=True):
+                    self.acknowledged.append(name)
+            except aiohttp.ClientError as error:
+                self.failures.append(error)
+            await asyncio.sleep(0.1)
+
+    async def wait_for_more(self, outcomes=None, number=10):
+        outcomes = self.acknowledged if outcomes is None else outcomes
+        wanted = len(outcomes) + number
+        async with asyncio.timeout(SECONDS):
+            while len(outcomes) < wanted:  # noqa: ASYNC110  # simpler than an event
+                await asyncio.sleep(0.05)
+
+    async def list_unshipped(self, address):
+        unshipped = self.acknowledged
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SECONDS):
+                while unshipped:
+                    await asyncio.sleep(0.2)
+                    async with aiohttp.request("GET", f"http://{address}/orders") as response:
+                        states = await response.json() if response.ok else {}
+                    unshipped = [name for name in self.acknowledged if states.get(name) != "shipped"]
+        return unshipped
+
+
+async def test_no_order_is_lost_in_a_rollout_and_a_partition_from_redis():
+    customer = Customer()
+    async with Cluster(programs="programs.yaml", require_programs=True, manifests="k8s") as cluster:
+        address = "{}:{}".format(*await cluster.address("api", 80))
+        async with customer.ordering(address):
+            await cluster.client.apply((EXAMPLE / "k8s/orders.yaml").read_text().replace(":1\n", ":2\n"))
+            for name in ("api", "worker"):
+                assert (
+                    await cluster.client.wait_for("deployment", name, timeout=SECONDS)
+                ).metadata.generation == 2
+            await customer.wait_for_more()
+            with cluster.faults.partition("app=queue"):
+                await customer.wait_for_more(customer.failures, 1)
+            assert customer.failures[-1].status == 503
+            await customer.wait_for_more()
+        assert await customer.list_unshipped(address) == []
+
+
+@asynccontextmanager
+async def kube_up(folder):
+    command = "-m kube up -f k8s --programs programs.yaml --nodes 1 --replicas 1 --port 0 -o json --data-dir"
+    process = await asyncio.create_subprocess_exec(
+        sys.executable,
+        *command.split(),
+        folder / "data",
+        env={**os.environ, "HOME": str(folder)},
+        stdout=asyncio.subprocess.PIPE,
+    )
+    try:
+        yield process, json.loads(await process.stdout.readline())["services"]["api:80"]
+    finally:
+        with suppress(ProcessLookupError):
+            process.terminate()
+        await process.communicate()
+
+
+async def test_no_order_is_lost_when_the_cluster_is_killed(tmp_path):
+    customer = Customer()
+    async with kube_up(tmp_path) as (process, address), customer.ordering(address):
+        process.kill()
+        await process.wait()
+    async with kube_up(tmp_path) as (_, address):
+        async with customer.ordering(address):
+            pass
+        assert await customer.list_unshipped(address) == []
