@@ -1,4 +1,4 @@
-"""The benchmarks of `kube bench`. `harness.py` describes the structure of a benchmark."""
+"""The project's own benchmarks, which `kube bench NAME` runs."""
 
 from benchmarks.earlier_releases import adapt_to_installed_release
 

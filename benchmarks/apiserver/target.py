@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from benchmarks.harness import BenchmarkError, Parser, Report, count
+from kube.bench.harness import add_kubeconfig_options, check_cluster_flags
 from kube.bench.http.connection import Endpoint
 from kube.bench.http.load import Sample, closed_loop
 from kube.bench.http.target import RunTarget, generate_run_id, record_server
@@ -65,18 +65,6 @@ class Target(RunTarget):
             raise BenchmarkError(f"{collection} has {found} objects, but {expected} were created")
 
 
-def add_kubeconfig_options(parser: Parser) -> None:
-    other = parser.add_argument_group("another cluster").add_argument
-    other(
-        "--kubeconfig",
-        type=Path,
-        metavar="FILE",
-        help="load this cluster, in a namespace that is removed afterwards",
-    )
-    other("--context", metavar="NAME", help="the context of the kubeconfig [its current one]")
-    other("--yes", action="store_true", help="do not ask before loading a server on another machine")
-
-
 def add_target_options(parser: Parser) -> None:
     add_kubeconfig_options(parser)
     own = parser.add_argument_group("the `kube up` that is started without --kubeconfig").add_argument
@@ -102,14 +90,6 @@ def targets(options: Namespace, report: Report | None = None) -> Callable[[], Ab
     if report is not None:
         kubeconfig.record_borrowed_server(report, endpoint)
     return lambda: temporary_namespace(new_target(endpoint, pod_size=getattr(options, "size", 0)))
-
-
-def check_cluster_flags(options: Namespace, own_flags: tuple[str, ...]) -> None:
-    """``own_flags`` contradict --kubeconfig. Raises BenchmarkError."""
-    is_own = options.kubeconfig is None
-    for flag in ("context", "yes") if is_own else own_flags:
-        if getattr(options, flag):
-            raise BenchmarkError(f"--{flag} can only be used {'with' if is_own else 'without'} --kubeconfig")
 
 
 def new_target(endpoint: Endpoint, pids: tuple[int, ...] = (), pod_size: int = 0) -> Target:

@@ -57,7 +57,7 @@ COMMANDS: Final = {
         "Run a scenario in virtual time, and report what happened to its pods.",
     ),
     "bench": (
-        "kube.cli.bench",
+        "kube.cli.bench.command",
         "Measure your workload or operator on any cluster, and compare the results.",
     ),
     "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),

@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import command, harness
 from kube import ConfigurationError
 from kube.api.types.core_v1 import Container, PodSpec, ServiceSpec
 from kube.bench.inputs import effects
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, RUN
 from kube.bench.inputs.templates import Copier
+from kube.cli.bench import command
+from kube.cli.bench import run as run_command
 from tests.bench.manifests import CLAIM, VERSIONS, deployment, obj, page_crd, save, save_steps, service
 from tests.cli.test_bench_run import medians
 
@@ -147,7 +148,7 @@ def test_the_own_cluster_gets_what_the_pods_of_a_piped_manifest_need(monkeypatch
         obj("PodDisruptionBudget") | {"apiVersion": "policy/v1beta1"},
     )
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes())))
-    result = harness.measure("run", command.save_pipe(["-", "--runs=1", "--count=2"], Path("piped")))
+    result = run_command.measure("run", command.save_pipe(["-", "--runs=1", "--count=2"], Path("piped")))
     assert medians(result)["create: pods"] == 24
     assert "simulated" in result.facts["Nodes"]
     for added in ("secret/tls", "storageclass/gp3", "example.com/gpu", "topology.kubernetes.io/zone"):

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import harness
 from kube.bench import BenchmarkError
 from kube.bench.inputs.exports import SUCCESSORS
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.stand_ins import add_stand_ins
 from kube.bench.running.runner import Run
+from kube.cli.bench import run as run_command
 from kube.sdk.sources import read_objects
 from tests.bench.manifests import CLAIM, deployment, obj, save, service
 from tests.cli.test_bench_run import measure, medians
@@ -83,7 +83,7 @@ def test_the_run_is_refused_or_the_original_is_unchanged_and_takes_writes(
         # Simulated pods neither serve an API, which would block the deletion of namespaces, nor create Secrets.
         plan = Plan(save(*(each for each in trees if each["kind"] != "APIService")), count=2)
         list(add_stand_ins(plan, [each.group for each in plan.all_sources], runs_programs=True))
-        monkeypatch.setattr("benchmarks.run.read_plan", lambda _: plan)
+        monkeypatch.setattr("kube.cli.bench.run.read_plan", lambda _: plan)
     original = install(kubectl, [each for each in trees if not options or each["kind"] != "APIService"])
     before = read_state(kubectl, original)
     measure_step = Run.measure
@@ -106,5 +106,5 @@ def test_the_run_is_refused_or_the_original_is_unchanged_and_takes_writes(
 @pytest.mark.slow
 @pytest.mark.parametrize("product", PRODUCTS)
 def test_two_copies_run_on_the_commands_own_cluster(product):
-    result = harness.measure("run", [str(save(*read_product(product))), "--count=2", "--runs=1"])
+    result = run_command.measure("run", [str(save(*read_product(product))), "--count=2", "--runs=1"])
     assert medians(result)["create: throughput"] > 0

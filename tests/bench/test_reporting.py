@@ -3,13 +3,13 @@
 import pytest
 from markdown_it import MarkdownIt
 
-from benchmarks import compare
 from kube.bench import rows
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
 from kube.bench.reporting import overview, page
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result, Threshold, Timeline
+from kube.cli.bench import compare
 
 
 def build_result(count, step="create", **fields):

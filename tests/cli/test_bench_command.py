@@ -14,13 +14,15 @@ import click
 import msgspec
 import pytest
 
-from benchmarks import command, compare, harness, versus
+from benchmarks import harness, versus
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
 from benchmarks.harness import BenchmarkError, Report
 from kube.bench.http.kubeconfig import is_loopback
 from kube.bench.http.load import Sample
 from kube.bench.reporting import busy, page
 from kube.bench.reporting.results import Result, Row
+from kube.cli.bench import command, compare
+from kube.cli.bench import run as run_command
 from kube.cli.heap import GC_THRESHOLDS
 from kube.testing import KubeServer
 from tests.e2e.harness import kube
@@ -37,7 +39,7 @@ def in_a_folder_of_its_own(tmp_path, monkeypatch):
 
 def options(name, arguments):
     try:
-        module = harness.load(name)
+        module = run_command if name == "run" else harness.load(name)
     except BenchmarkError as error:
         if name in harness.UNAVAILABLE:
             pytest.skip(str(error))
@@ -62,7 +64,7 @@ def kubeconfig_of(server):
     return "config"
 
 
-@pytest.mark.parametrize("name", command.sources())
+@pytest.mark.parametrize("name", ["run", *command.sources()])
 def test_each_benchmark_has_a_help_of_its_own(name, capsys):
     with pytest.raises(SystemExit, match="0"):
         options(name, "--help")

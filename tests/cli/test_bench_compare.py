@@ -9,10 +9,11 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from benchmarks import compare, turns
-from benchmarks.significance import Estimate, estimate_paired, estimate_unpaired
 from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, Timeline
+from kube.cli.bench import compare, turns
+from kube.cli.bench.significance import Estimate, estimate_paired, estimate_unpaired
 from kube.cli.errors import CommandError
+from tests.e2e.harness import REPOSITORY
 
 
 def exponentials(*values):
@@ -272,4 +273,4 @@ def test_the_command_of_an_earlier_release_runs_kube_bench(monkeypatch):
     with pytest.raises(
         SystemExit, match=r"bench --turns=10 --against \.\./before store/raft --turns 3 --clients=1$"
     ):
-        runpy.run_path(compare.__file__, run_name="__main__")
+        runpy.run_path(str(REPOSITORY / "benchmarks/compare.py"), run_name="__main__")

@@ -10,8 +10,8 @@ import click
 import msgspec
 import pytest
 
-from benchmarks import command, compare, turns
 from kube.bench.reporting.results import Result, Row
+from kube.cli.bench import command, compare, turns
 from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, operator_arguments, saved
 from tests.e2e.harness import kube
 

@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import click
 import pytest
 
-from benchmarks import command, compare, harness
 from benchmarks.apiserver.target import new_target, temporary_namespace
 from benchmarks.harness import BenchmarkError
 from kube import BenchmarkError as PublicBenchmarkError
@@ -25,6 +24,8 @@ from kube.bench.inputs.plan import FILES, SHIPPED, Plan
 from kube.bench.reporting.results import Result, Row
 from kube.bench.running import runner
 from kube.bench.running.monitor import OverloadDetector
+from kube.cli.bench import command, compare
+from kube.cli.bench import run as run_command
 from kube.testing import KubeServer
 from tests.cli.test_bench_command import EXAMPLE, kubeconfig_of
 from tests.cli.test_bench_history import RESULTS, exit_status
@@ -86,7 +87,7 @@ def written(text):
 
 
 def measure(server, file, options=""):
-    return harness.measure(
+    return run_command.measure(
         "run", [str(file), f"--kubeconfig={server.kubeconfig}", "--runs=1", *options.split()]
     )
 
@@ -299,7 +300,7 @@ def test_a_pod_that_fails_is_explained_without_waiting_for_the_timeout(server):
 
 
 def measure_as_worker(name, arguments):
-    result = harness.measure(name, arguments)
+    result = run_command.measure(name, arguments)
     result.settings.clear()  # only the worker encodes its paths
     return result
 

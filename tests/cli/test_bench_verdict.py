@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from benchmarks import compare, turns
-from benchmarks.significance import t_tail
 from kube.bench.reporting import busy, page
 from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Result, Row
+from kube.cli.bench import compare, turns
+from kube.cli.bench.significance import t_tail
 from tests.cli.test_bench_command import LINUX, QUIET
 
 

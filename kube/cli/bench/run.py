@@ -4,21 +4,23 @@ Example: kube bench run deployment.yaml --count 100
 To compare two clusters by turns, give --up, --kubeconfig or --context twice, or --kubeconfig and --up.
 """
 
+import sys
 from argparse import SUPPRESS, ArgumentTypeError, Namespace
 from contextlib import suppress
 from dataclasses import fields
 from pathlib import Path
 
-from benchmarks.apiserver.target import (
-    add_kubeconfig_options,
-    check_cluster_flags,
-)
-from benchmarks.harness import BenchmarkError, Parser, Report, amount, count
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.names import name_is_dns_label
+from kube.bench import harness
+from kube.bench.errors import BenchmarkError
+from kube.bench.harness import Parser, add_kubeconfig_options, amount, check_cluster_flags, count
 from kube.bench.inputs import effects
 from kube.bench.inputs.plan import SHIPPED, Plan
+from kube.bench.reporting.report import Report
+from kube.bench.reporting.results import Result
 from kube.bench.run import RunOptions, run_plan
+from kube.bench.worker import run_worker
 from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds, decode_custom_value
 
 DESCRIPTION = (
@@ -136,3 +138,12 @@ def run(report: Report, options: Namespace) -> None:
         run_plan(report, read_plan(options), chosen)
     except ConfigFileError as error:
         raise BenchmarkError(str(error)) from None
+
+
+def measure(name: str, arguments: list[str]) -> Result:
+    """Raises BenchmarkError."""
+    return harness.measure(name, sys.modules[__name__], arguments)
+
+
+if __name__ == "__main__":
+    run_worker(measure)

@@ -16,20 +16,23 @@ from pathlib import Path
 import click
 import msgspec
 
-from benchmarks import compare
-from benchmarks.earlier_releases import CURRENT_PACKAGE
-from benchmarks.harness import FAIL_IF_WORSE_HELP, STOP_SIGNALS, Parser, common_options
-from benchmarks.history import check_folder, find_last_two_runs, save, save_run
-from benchmarks.sides import Side, choose_sides, join_up_options, split_program
-from benchmarks.turns import Turn, is_invalid, merge_turns, needs_another_turn
+from kube.bench.harness import FAIL_IF_WORSE_HELP, Parser, common_options
 from kube.bench.processes import SERVER_PYTHON, directory
 from kube.bench.reporting import page
 from kube.bench.reporting.overview import render_markdown
 from kube.bench.reporting.results import Result, Row, as_text
-from kube.cli.bench import PACKAGE
+from kube.bench.worker import STOP_SIGNALS
+from kube.cli.bench import compare
+from kube.cli.bench.history import check_folder, find_last_two_runs, save, save_run
+from kube.cli.bench.sides import Side, choose_sides, join_up_options, split_program
+from kube.cli.bench.turns import Turn, is_invalid, merge_turns, needs_another_turn
 from kube.cli.errors import CommandError, warn
 
-FOLDER = Path(__file__).parent
+PACKAGE = Path(__file__).parents[2]
+FOLDER = (PACKAGE / "bundled" if (PACKAGE / "bundled").is_dir() else PACKAGE.parent) / "benchmarks"
+"""The project's own benchmarks. A wheel has them in kube/bundled, to avoid a top-level package of that name."""
+CURRENT_PACKAGE = "KUBE_BENCH_PACKAGE"
+"""The environment variable from which benchmarks/earlier_releases.py reads ``PACKAGE``."""
 NO_VERDICT = 3
 """The exit status if something could not be checked, as in `kube shake` and `kube simulate`."""
 FORMER = {"scheduler_perf/scheduling_basic": ["scheduler_perf", "SchedulingBasic"]}
@@ -64,10 +67,23 @@ The project's own benchmarks (NAME can be a group such as store; --list prints
 all names):"""
 
 
+class _PassthroughCommand(click.Command):
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Stores the arguments unparsed. click's parser would drop the ``--`` in ``kube bench NAME -- COMMAND``."""
+        ctx.params["arguments"] = tuple(args)
+        return []
+
+
+@click.command(cls=_PassthroughCommand, add_help_option=False)
+def bench(arguments: tuple[str, ...]) -> None:
+    """Run benchmarks, and compare their results. Use --help to list the benchmarks, or NAME --help for one of them."""
+    main(list(arguments))
+
+
 def main(arguments: list[str]) -> None:
     own, program = split_program(arguments)
     options, rest = common_options().parse_known_args(join_up_options(own))
-    known = sources()
+    known = {"run": ""} | sources()
     if "--list" in rest or (not rest and options.output == "json"):
         click.echo(json.dumps(list(known)) if options.output == "json" else "\n".join(known))
     elif not rest or rest[0] in {"-h", "--help"}:
@@ -216,15 +232,9 @@ def fail_if_worse(pairs: list[tuple[Result, Result]]) -> None:
 def measure(python: str, name: str, arguments: list[str]) -> Result:
     """Run a benchmark with the interpreter ``python``. Exits if the benchmark produces no result."""
     with directory() as folder:
-        root = FOLDER.parent
-        if (
-            python != sys.executable
-        ):  # in a checkout, the sibling directory `kube` would shadow that interpreter's package
-            root = shutil.copytree(
-                FOLDER, folder / "benchmarks", ignore=shutil.ignore_patterns("results")
-            ).parent
-        path = os.pathsep.join(filter(None, [str(root), os.environ.get("PYTHONPATH")]))
-        environment = os.environ | {"PYTHONPATH": path, "PYTHONSAFEPATH": "1"}
+        environment = os.environ | {"PYTHONSAFEPATH": "1"}
+        if name != "run":
+            environment["PYTHONPATH"] = _build_python_path(python, folder)
         if os.name == "nt":  # the worker shares this command's streams
             environment["PYTHONIOENCODING"] = "utf-8"
         is_server_only = python != sys.executable and name in FROM_WORKLOAD_FILES
@@ -235,13 +245,13 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
         command = [
             sys.executable if is_server_only else python,
             "-m",
-            "benchmarks.worker",
+            "kube.cli.bench.run" if name == "run" else "benchmarks.worker",
             str(folder / "result"),
             name,
             *arguments,
         ]
         output = None if arguments == ["--help"] else sys.stderr
-        with subprocess.Popen(command, env=environment, stdout=output) as worker, passing_signals_to(worker):
+        with subprocess.Popen(command, env=environment, stdout=output) as worker, passing_signals_to(worker):  # noqa: S603  # runs this package
             code = worker.wait()
         if code < 0:
             raise CommandError(f"{name} was ended by {signal.Signals(-code).name}")
@@ -251,6 +261,16 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
     if is_server_only:
         result.server["python"] = python
     return result
+
+
+def _build_python_path(python: str, scratch: Path) -> str:
+    """Returns the search path with which this interpreter finds the project's own benchmarks."""
+    root = FOLDER.parent
+    # In a checkout, the sibling directory `kube` would shadow another interpreter's package.
+    if python != sys.executable:
+        shutil.copytree(FOLDER, scratch / "benchmarks", ignore=shutil.ignore_patterns("results"))
+        root = scratch
+    return os.pathsep.join(filter(None, [str(root), os.environ.get("PYTHONPATH")]))
 
 
 @contextmanager
@@ -272,10 +292,10 @@ def by_turns(name: str, sides: tuple[Side, Side], options: Namespace) -> tuple[R
     The completed turns are saved even if a later one fails or is interrupted.
     """
     count = options.turns
-    began = time.monotonic()
+    began = time.perf_counter()
     turns: list[Turn] = []
     try:
-        while len(turns) < count if count else needs_another_turn(turns, time.monotonic() - began):
+        while len(turns) < count if count else needs_another_turn(turns, time.perf_counter() - began):
             runs = {}
             for side in (1, 0) if len(turns) % 2 else (0, 1):
                 click.echo(

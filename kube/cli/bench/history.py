@@ -2,10 +2,10 @@
 
 import os
 import re
-import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
 
 HISTORY = "history"
@@ -43,7 +43,7 @@ def save_run(folder: Path, benchmark: str, content: str, *, suffix: str = "") ->
     latest = folder / f"{name}{suffix}.json"
     try:
         _keep_if_unknown(latest, name)
-        run = _add_run(folder, name, content.encode(), time.time())
+        run = _add_run(folder, name, content.encode(), SystemClock().now())
     except OSError as error:
         raise _write_error(error.filename or folder / HISTORY, error) from None
     return [run, save(folder, latest.name, content)]
@@ -76,7 +76,7 @@ def _keep_if_unknown(latest: Path, name: str) -> None:
         content = latest.read_bytes()
         newest_first = (path for path, each in reversed(_list_runs(latest.parent)) if each == name)
         if not any(path.read_bytes() == content for path in newest_first):
-            _add_run(latest.parent, name, content, min(latest.stat().st_mtime, time.time()))
+            _add_run(latest.parent, name, content, min(latest.stat().st_mtime, SystemClock().now()))
 
 
 def _add_run(folder: Path, name: str, content: bytes, ended: float) -> Path:

@@ -4,13 +4,15 @@ import shlex
 import shutil
 import sys
 from argparse import Namespace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import click
 
-from benchmarks.harness import BenchmarkError, Parser, load, parse
 from kube.base.shell import split_command
+from kube.bench.errors import BenchmarkError
+from kube.bench.harness import Parser, parse
 from kube.cli.errors import CommandError
 
 
@@ -83,7 +85,7 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
             dest="given",
             action="append",
             default=[],
-            type=lambda value, name=name: (name, value),
+            type=partial(lambda flag, value: (flag, value), name),
         )
     parser.add_argument("--nodes")
     parser.add_argument("--yes", action="store_true")
@@ -120,9 +122,11 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
 def _confirm_once(cluster: dict[str, str], arguments: list[str], *, ask: bool) -> None:
     """Also pins the context, so that `kubectl config use-context` can't send later turns to an unconfirmed server."""
     from kube.bench.http import kubeconfig  # noqa: PLC0415  # slow to import
+    from kube.client.kubeconfig.kubeconfig import load  # noqa: PLC0415  # slow to import
 
     def preview() -> str:
-        run = load("run")
+        from kube.cli.bench import run  # noqa: PLC0415  # slow to import
+
         return run.read_plan(parse("run", run, arguments)).preview()
 
     path = Path(cluster["kubeconfig"])
@@ -130,7 +134,7 @@ def _confirm_once(cluster: dict[str, str], arguments: list[str], *, ask: bool) -
         kubeconfig.endpoint_of(path, cluster.get("context"), ask=ask, preview=preview)
     except BenchmarkError as error:
         raise CommandError(str(error)) from None
-    cluster.setdefault("context", kubeconfig.load(path).current_context)
+    cluster.setdefault("context", load(path).current_context)
 
 
 def python_of(folder: Path) -> str:
