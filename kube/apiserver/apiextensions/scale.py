@@ -3,18 +3,20 @@
 Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/etcd.go.
 """
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import non_metadata_fields, with_body
 from kube.api.apiextensions.scale_fields import read_scale_field
 from kube.api.apiextensions.served_resources import CustomResource
-from kube.api.types.apiextensions_v1 import CustomResourceSubresourceScale
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition, CustomResourceSubresourceScale
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.apimachinery.errors import bad_request, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
+from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
 _UNSET_REPLICAS: Final = -(2**31)
@@ -32,6 +34,15 @@ def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
 
 
 class CustomScaleRest(ScaleRest):
+    def __init__(self, store: Store, crd: CustomResourceDefinition) -> None:
+        super().__init__(store)
+        # A manager may own the replica count in any version, even one that is no longer served.
+        self._replicas_paths: dict[str, Path] = {}
+        for version in crd.spec.versions:
+            if version.subresources and version.subresources.scale:
+                path = tuple(f"f:{step}" for step in _split_replicas_path(version.subresources.scale))
+                self._replicas_paths[f"{crd.spec.group}/{version.name}"] = path
+
     async def get(self, ctx: Context) -> ObjectResult:
         found = await super().get(ctx)
         if found.object.spec.replicas == _UNSET_REPLICAS:
@@ -52,7 +63,10 @@ class CustomScaleRest(ScaleRest):
 
     def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:
         return with_body(
-            obj, _set_nested_value(non_metadata_fields(obj), _spec_replicas_path_segments(ctx), replicas)
+            obj,
+            _set_nested_value(
+                non_metadata_fields(obj), _split_replicas_path(_get_scale_paths(ctx)), replicas
+            ),
         )
 
     def validate(self, ctx: Context, scale: Scale) -> None:
@@ -63,13 +77,12 @@ class CustomScaleRest(ScaleRest):
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")
 
-    def replicas_path(self, ctx: Context) -> Path:
-        return tuple(f"f:{step}" for step in _spec_replicas_path_segments(ctx))
+    def replicas_paths(self, _: Context) -> Mapping[str, Path]:
+        return self._replicas_paths
 
 
-def _spec_replicas_path_segments(ctx: Context) -> list[str]:
-    """Returns the components of the CRD's specReplicasPath."""
-    return _get_scale_paths(ctx).spec_replicas_path.removeprefix(".").split(".")
+def _split_replicas_path(scale: CustomResourceSubresourceScale) -> list[str]:
+    return scale.spec_replicas_path.removeprefix(".").split(".")
 
 
 def _set_nested_value(tree: Any, steps: list[str], value: int) -> Any:

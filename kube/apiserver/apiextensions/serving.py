@@ -136,17 +136,19 @@ class CrdInstaller:
             )
             strategy = CustomResourceStrategy(resource)
             strategies.append(strategy)
-            self._registry.install(_build_rest_handlers(strategy, storage))
+            self._registry.install(_build_rest_handlers(crd, strategy, storage))
             table.add(resource)
         return _ServedCrd(crd, resources, tuple(strategies), Store(CustomResourceStrategy(stored), inner))
 
 
-def _build_rest_handlers(strategy: CustomResourceStrategy, storage: Storage) -> ResourceHandlers:
+def _build_rest_handlers(
+    crd: CustomResourceDefinition, strategy: CustomResourceStrategy, storage: Storage
+) -> ResourceHandlers:
     """Builds the REST handlers for one CRD version."""
     store = Store(strategy, storage)
     subresources: dict[str, Any] = {}
     if strategy.resource.subresource("status") is not None:
         subresources["status"] = Store(CustomStatusStrategy(strategy), storage)
     if strategy.resource.subresource("scale") is not None:
-        subresources["scale"] = CustomScaleRest(store)
+        subresources["scale"] = CustomScaleRest(store, crd)
     return ResourceHandlers(resource=strategy.resource, rest=store, subresources=subresources)

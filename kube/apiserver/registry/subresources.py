@@ -31,7 +31,7 @@ from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVe
 
 class ScaleRest:
     """Serves the scale subresource. The subclass for custom resources overrides ``get_scale``,
-    ``with_replicas``, ``replicas_path`` and ``validate``.
+    ``with_replicas``, ``replicas_paths`` and ``validate``.
     """
 
     def __init__(self, store: Store) -> None:
@@ -43,8 +43,9 @@ class ScaleRest:
     def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # used by overrides
         return replace(obj, spec=replace(obj.spec, replicas=replicas))
 
-    def replicas_path(self, ctx: Context) -> Path:  # noqa: ARG002  # used by overrides
-        return REPLICAS
+    def replicas_paths(self, ctx: Context) -> Mapping[str, Path]:
+        """Returns the path of the replica count in each API version that can be scaled."""
+        return {ctx.resource.api_version: REPLICAS}
 
     def validate(self, ctx: Context, scale: Scale) -> None:
         """Validates a Scale that a client sent. Raises ApiError (400, 422)."""
@@ -66,7 +67,7 @@ class ScaleRest:
 
     def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:
         """Builds the Scale of a stored object, with managedFields that show who owns the replica count."""
-        paths = {ctx.resource.api_version: self.replicas_path(ctx)}
+        paths = self.replicas_paths(ctx)
         managers = managed_fields_for_scale(stored.object.metadata.managed_fields, paths)
         return StoredObjectVersion(
             stored.key, stored.revision, with_managed_fields(self.get_scale(ctx, stored.object), managers)
@@ -79,7 +80,7 @@ class ScaleRest:
         self.validate(ctx, scale)
         _check_uid_precondition(ctx, scale, old.metadata.uid)
         version = ctx.resource.api_version
-        paths = {version: self.replicas_path(ctx)}
+        paths = self.replicas_paths(ctx)
         meta = replace(
             old.metadata,  # keep the old resourceVersion if the Scale has none, since some kinds require one
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,

@@ -206,3 +206,17 @@ async def test_a_manager_of_a_removed_version_fails_applies_until_an_update_clea
     assert error.message == "request to convert CR to an invalid group/version: example.com/v2"
     assert "managedFields" not in (await custom.merge("w", {"spec": {"color": "red"}}))["metadata"]
     await apply_size(custom, 1, "v1", "new")
+
+
+async def test_scaling_in_another_version_takes_over_the_replica_count(custom):
+    paths = {"specReplicasPath": ".spec.size", "statusReplicasPath": ".status.size"}
+    tree = definition(fields(spec=fields(size=NUMBER)), subresources={"scale": paths})
+    tree["spec"]["versions"].append({**tree["spec"]["versions"][0], "name": "v2", "storage": False})
+    await custom.create_definition(tree)
+    await apply_size(custom, 1, "v1", "author")
+    await custom.merge(
+        "w", {"spec": {"replicas": 3}}, subresource="scale", version="v2", field_manager="scaler"
+    )
+    error = await refusal(apply_size(custom, 1, "v1", "author"))
+    assert error.code == 409
+    assert '"scaler"' in error.message
