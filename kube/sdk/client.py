@@ -4,6 +4,7 @@
 ``"kind/name"``), watches, waits, logs, exec and port forwarding.
 """
 
+import asyncio
 import os
 import shlex
 from collections.abc import (
@@ -776,7 +777,18 @@ class Client(TypedClient):
                 'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
                 'or wait_for("pods", "Ready", label_selector="app=web")'
             )
-        goal = waits.WaitCondition(predicate or condition, get_user_class(kind))
+        wanted = predicate or condition
+        if isinstance(wanted, str) and wanted.lower() == "delete":
+            if label_selector is None:
+                await self.wait_for_deletion(kind, name, namespace=namespace, timeout=timeout)
+                return cast("T", None)
+            resource = await self.discover(cast("Kind[T]", kind))
+            namespace = self._resolve_namespace(resource, namespace)
+            await self._wait_for_deletion_of_matches(
+                resource, namespace, label_selector, _timeout_to_seconds(timeout)
+            )
+            return ()
+        goal = waits.WaitCondition(wanted, get_user_class(kind))
         if is_many:
             resource = await self.discover(cast("Kind[T]", kind))
             wait = ObjectWaiter(
@@ -809,6 +821,22 @@ class Client(TypedClient):
         wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace), self._watch_slots)
         if not await wait.wait_until(build_deleted_predicate(_get_uid(kind)), _timeout_to_seconds(timeout)):
             raise await self._build_timeout_error(wait)
+
+    async def _wait_for_deletion_of_matches(
+        self, resource: Resource, namespace: str, selector: Selector, seconds: float | None
+    ) -> None:
+        """Waits for the objects that match now, as kubectl does, and not for their replacements."""
+        __tracebackhide__ = True
+        wait = ObjectWaiter(self, resource, "", namespace, label_selector=selector)
+        try:
+            async with asyncio.timeout(seconds):
+                await wait.wait_until(lambda _: True, None)
+                uids = {each.metadata.uid for each in wait.objects}
+                # A watch with the selector would report an object as deleted when it only loses its label.
+                wait = ObjectWaiter(self, resource, "", namespace, self._watch_slots, label_selector="")
+                await wait.wait_until(lambda obj: obj is None or obj.metadata.uid not in uids, None)
+        except TimeoutError:
+            raise await self._build_timeout_error(wait) from wait.retries.failure
 
     async def _build_timeout_error(self, wait: ObjectWaiter, hint: str = "") -> TimeoutError:
         resource, last = wait.resource, wait.last

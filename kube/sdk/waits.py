@@ -22,19 +22,12 @@ class WaitCondition:
         self._mismatch = ""
         self._name = ""
         self._seen: set[str] = set()
-        self._awaits_deletion = isinstance(wanted, str) and wanted.lower() == "delete"
-        self._uids: dict[str, str] = {}
         self._predicate = self._parse_to_predicate(wanted) if isinstance(wanted, str) else wanted or _is_ready
 
     def _parse_to_predicate(self, text: str) -> Callable[[Any], object]:
-        if self._awaits_deletion:
-            return self._is_replaced
         goal = readiness.parse_goal(text)
         self._name = goal.name
         return goal.is_met
-
-    def _is_replaced(self, obj: Any) -> bool:
-        return bool(self._uids.setdefault(obj.metadata.name, obj.metadata.uid) != obj.metadata.uid)
 
     def is_met(self, obj: Any) -> object:
         """Evaluates the condition on the object. Returns an awaitable if the predicate is async."""
@@ -43,7 +36,7 @@ class WaitCondition:
             self._seen.update(readiness.iter_state_names(obj))
         self._mismatch = ""
         if obj is None:
-            return self._awaits_deletion
+            return False
         try:
             converted = self.convert(obj)
         except ClassMismatchError as error:
@@ -54,8 +47,6 @@ class WaitCondition:
 
     def convert(self, obj: Any) -> Any:
         """Returns the object in the type that the user asked for."""
-        if self._awaits_deletion:
-            return None
         return obj if self._cls is None else codec.decode(self._cls, obj)
 
     def timeout_hint(self) -> str:

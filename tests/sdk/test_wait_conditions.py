@@ -1,9 +1,12 @@
 """When an object meets the condition of ``wait_for``."""
 
+import asyncio
+
 import pytest
 
-from kube import from_dict
+from kube import Cluster, from_dict
 from kube.sdk.waits import WaitCondition
+from kube.simulation import LoopClock, run
 
 COUNTS = {
     "Deployment": ("replicas", "updatedReplicas", "availableReplicas"),
@@ -47,3 +50,30 @@ def test_a_condition_is_written_as_for_kubectl(text, is_met):
     assert condition.is_met(from_dict({"apiVersion": "v1", "kind": "Pod", "status": status})) == is_met
     assert not condition.is_met(None)
     assert condition.timeout_hint() == ""
+
+
+def test_a_wait_for_deletion_ignores_replacements_and_outlasts_a_removed_label():
+    async def main():
+        async with Cluster(nodes=0, clock=LoopClock(1_800_000_000)) as cluster:
+            client = cluster.client
+
+            def create(name):
+                metadata = {"name": name, "labels": {"app": "web"}}
+                return client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
+
+            first = await create("a")
+            second = await create("b")
+            waiting = asyncio.create_task(client.wait_for("configmaps", "delete", label_selector="app=web"))
+            with pytest.raises(TimeoutError, match="configmaps/a"):
+                await client.wait_for("configmaps", "delete", label_selector="app=web", timeout=1)
+            await client.patch(first, {"metadata": {"labels": None}})
+            await client.delete(second)
+            await create("b")
+            await create("c")
+            assert await client.wait_for(second, "delete") is None
+            await asyncio.sleep(1)  # on virtual time
+            assert not waiting.done()
+            await client.delete("configmap/a")
+            assert await waiting == ()
+
+    run(main())
