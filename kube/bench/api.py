@@ -13,6 +13,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from kube.bench.errors import BenchmarkError
+from kube.bench.lifeline import start_child
 
 
 class BenchmarkRow(Struct, frozen=True):
@@ -96,12 +97,12 @@ def run_benchmark(
 
 
 def _run_command(arguments: list[str]) -> bytes:
-    with subprocess.Popen(  # noqa: S603  # runs this package, without a shell
+    with start_child(
         [sys.executable, "-P", "-m", "kube.cli.main", "bench", "run", *arguments],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
-        env=os.environ | {"PYTHONIOENCODING": "utf-8"},
+        environment=os.environ | {"PYTHONIOENCODING": "utf-8"},
     ) as process:
         try:
             output, log = process.communicate()

@@ -1,12 +1,14 @@
 """`kube bench run`: measures a plan several times, on a cluster of its own or that of a kubeconfig."""
 
 import json
+import os
 import shlex
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from kube.base.shell import split_command
@@ -16,18 +18,22 @@ from kube.bench.http.connection import Endpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator
 from kube.bench.http.target import NAMESPACES, build_target, record_server
+from kube.bench.inputs.confinement import confine_plan
 from kube.bench.inputs.effects import describe_refusal
-from kube.bench.inputs.nodes import choose_node_groups, describe_node_groups
+from kube.bench.inputs.nodes import MOST_NODES, choose_node_groups, describe_node_groups
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.inputs.stand_ins import add_stand_ins
 from kube.bench.processes import HAS_PROC, megabytes
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART
+from kube.bench.running.admission import AdmissionCheck
 from kube.bench.running.cleanup import Cleanup
 from kube.bench.running.discovery import Discovery
 from kube.bench.running.explanation import explain
-from kube.bench.running.guard import Guard
+from kube.bench.running.guard import Guard, Harms
+from kube.bench.running.leftovers import describe_leftovers
+from kube.bench.running.neighbors import Neighbors
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
 from kube.bench.running.runner import Run
 from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
@@ -73,6 +79,11 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
         result.facts["Pods"] = (
             "none. The workload created no pods, so the times are those of its objects alone"
         )
+    if delays := plan.describe_probe_delays():
+        result.facts["Probes"] = f"the times until pods and copies are ready include initial delays: {delays}"
+    result.facts["Figures"] = (
+        "each is the median of the runs, even a max. Within a run, p50 is the median of its pods, copies or requests"
+    )
     result.summary = rows.summarize(result.rows)
 
 
@@ -99,15 +110,31 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
     _describe_nodes(report, endpoint)
     if unused := sorted(plan.simulation.keys() - {"seed"}):
         report.note(f"These fields don't apply to the cluster of a kubeconfig: {', '.join(unused)}.")
-    for note in plan.describe_unknown_effects():
+    # This is read once, because listing all pods is expensive on a large cluster.
+    neighbors = Neighbors(endpoint, plan.namespace)
+    changes = list(confine_plan(plan, options.allow, neighbors.low_priorities))
+    _describe_plan(report, plan)
+    used = Discovery(plan, build_target(endpoint, plan.namespace)).resources.values()
+    join = subprocess.list2cmdline if os.name == "nt" else shlex.join
+    kubectl = join(["kubectl", f"--kubeconfig={options.kubeconfig}", f"--context={context}"])
+    leftovers = list(describe_leftovers(endpoint, plan.namespace, used, kubectl))
+    for note in (*changes, *plan.describe_unknown_effects(), *neighbors.list_notes(), *leftovers):
         report.note(note)
+
+    def refuse(harms: Harms) -> None:
+        if refusal := describe_refusal(harms, options.allow):
+            raise BenchmarkError("\n".join([refusal, *leftovers]))
+
     for number in report.runs(options.runs):
         target = build_target(endpoint, plan.namespace)
         discovery = Discovery(plan, target)
-        if refusal := describe_refusal(Guard(plan, target, discovery).find_harms(), options.allow):
-            raise BenchmarkError(refusal)
-        with Cleanup(target, report.progress) as cleanup, _explaining(report, options.kubeconfig, context):
-            prepared = Preparation(plan, target, discovery, cleanup)
+        refuse(Guard(plan, target, discovery).find_harms())
+        check = partial(refuse, AdmissionCheck(plan, target, discovery, neighbors).find_harms())
+        with (
+            Cleanup(target, report.progress) as cleanup,
+            _explaining(report, plan, options.kubeconfig, context),
+        ):
+            prepared = Preparation(plan, target, discovery, cleanup, check=check)
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
             _run_steps(report, prepared, f"run {number + 1}")
@@ -132,7 +159,7 @@ def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> Non
             cleanup = Cleanup(target, report.progress)
             if options.up:  # options such as --data-dir make the objects outlast the process
                 stack.enter_context(cleanup)
-            with _explaining(report, cluster.folder / "config", None):
+            with _explaining(report, plan, cluster.folder / "config", None):
                 _run_steps(
                     report, Preparation(plan, target, Discovery(plan, target), cleanup), f"run {number + 1}"
                 )
@@ -147,15 +174,15 @@ class _InvalidStepError(Exception):
 
 
 @contextmanager
-def _explaining(report: Report, kubeconfig: Path, context: str | None) -> Iterator[None]:
+def _explaining(report: Report, plan: Plan, kubeconfig: Path, context: str | None) -> Iterator[None]:
     """Explains a failure while the run's objects still exist."""
     result = report.result
     try:
         yield
     except NotReadyError as error:
-        raise BenchmarkError(explain(error, kubeconfig, context)) from None
+        raise BenchmarkError(explain(error, plan, kubeconfig, context)) from None
     except _InvalidStepError as error:
-        result.invalid.append(f"{error.step}: {explain(error.cause, kubeconfig, context)}")
+        result.invalid.append(f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}")
         # The figures of the runs that happened to succeed would flatter the cluster.
         result.rows.clear()
         result.distributions.clear()
@@ -191,6 +218,8 @@ def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[li
     except ValueError as error:
         raise BenchmarkError(f"--up is not a list of options: {error}") from None
     if options.nodes is not None:
+        if options.nodes > MOST_NODES:
+            raise BenchmarkError(f"--nodes can be at most {MOST_NODES:,}")
         flags.insert(0, f"--nodes={options.nodes}")
     given = {flag.partition("=")[0] for flag in flags}
     if taken := sorted(given & OWN_FLAGS):

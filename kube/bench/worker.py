@@ -10,12 +10,13 @@ from pathlib import Path
 import msgspec
 
 from kube.bench.errors import BenchmarkError
+from kube.bench.lifeline import stop_with_parent
 from kube.bench.reporting.results import Result
 
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
 
-def interrupt_once() -> None:
+def _handle_stop_requests() -> None:
     """Ctrl-C arrives twice, from the terminal and from the command. The second must not interrupt the cleanup."""
     last = -inf
 
@@ -27,10 +28,11 @@ def interrupt_once() -> None:
 
     for number in STOP_SIGNALS:
         signal.signal(number, interrupt)
+    stop_with_parent(is_stopping=lambda: last > -inf)
 
 
 def run_worker(measure: Callable[[str, list[str]], Result]) -> None:
-    interrupt_once()
+    _handle_stop_requests()
     try:
         result = measure(sys.argv[2], sys.argv[3:])
     except BenchmarkError as error:

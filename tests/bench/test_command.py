@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from kube.bench.http.target import RUN_LABEL
 from tests.bench.manifests import obj, save
 from tests.e2e.harness import REPOSITORY
 
@@ -28,3 +29,29 @@ def test_run_and_compare_work_without_the_projects_benchmarks(server):
             env=os.environ | {"PYTHONPATH": str(Path("site").absolute())},
         )
         assert b"create: throughput" in output
+
+
+@pytest.mark.parametrize("caller", ["command", "function"])
+def test_a_killed_run_ends_its_load_and_cleans_up(server, caller):
+    save(obj("ConfigMap"))
+    options = {
+        "count": 300,
+        "rate": 1,
+        "runs": 1,
+        "namespace": "default",
+        "kubeconfig": str(server.kubeconfig),
+    }
+    flags = [f"--{name}={value}" for name, value in options.items()]
+    arguments = {
+        "command": ["-m", "kube.cli.main", "bench", "run", "app.yaml", *flags],
+        "function": ["-c", f"import kube; kube.run_benchmark('app.yaml', **{options!r})"],
+    }
+    environment = os.environ | {"TMPDIR": str(Path.cwd())}
+    with subprocess.Popen(
+        [sys.executable, *arguments[caller]], stderr=subprocess.PIPE, env=environment
+    ) as process:
+        try:
+            copies = server.client.wait_for("configmaps", label_selector=RUN_LABEL, timeout=120)
+        finally:
+            process.kill()
+    server.client.wait_for_deletion(copies[0])

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from kube import ConfigurationError
+from kube import BenchmarkError, ConfigurationError
 from kube.api.types.core_v1 import Container, PodSpec, ServiceSpec
 from kube.bench.inputs import effects
+from kube.bench.inputs.nodes import choose_node_groups
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, RUN
 from kube.bench.inputs.templates import Copier
@@ -49,7 +50,6 @@ def test_the_table_decides_on_every_built_in_kind_and_every_field_of_a_pod():
             ["nodes"],
         ),
         (deployment(container={"ports": [{"hostPort": 80}]}), ["nodes"]),
-        (deployment(priorityClassName="high"), ["scheduling"]),
         (deployment(affinity={"podAntiAffinity": {REQUIRED: [{"namespaceSelector": {}}]}}), ["scheduling"]),
         (deployment(fieldOfALaterVersion=True), ["cluster"]),
         (service(type="LoadBalancer", externalIPs=["192.0.2.1"]), ["cloud", "traffic"]),
@@ -153,3 +153,24 @@ def test_the_own_cluster_gets_what_the_pods_of_a_piped_manifest_need(monkeypatch
     assert "simulated" in result.facts["Nodes"]
     for added in ("secret/tls", "storageclass/gp3", "example.com/gpu", "topology.kubernetes.io/zone"):
         assert added in " ".join(result.notes)
+
+
+@pytest.mark.parametrize("depth", [600, 5000])
+@pytest.mark.parametrize("path", ["app.json", "."])
+def test_deeply_nested_json_is_refused(depth, path):
+    nested = '{"a":' * depth + "1" + "}" * depth
+    Path("app.json").write_text(f'{{"apiVersion": "example.com/v1", "kind": "Page", "spec": {nested}}}')
+    with pytest.raises(ConfigurationError, match=r"app\.json.*(deep|depth)"):
+        Plan(Path(path))
+
+
+@pytest.mark.parametrize(("count", "replicas"), [(10**30, 1), (5_000_000, 1), (1, 2_000_000_000)])
+def test_a_huge_count_is_refused(count, replicas):
+    with pytest.raises(ConfigurationError, match=r"at most 1,000,000 objects.*lower the count"):
+        Plan(save(deployment(replicas=replicas)), count=count)
+
+
+def test_pods_that_need_too_many_nodes_are_refused():
+    plan = Plan(save(deployment(container={"ports": [{"containerPort": 80, "hostPort": 80}]})), count=100_000)
+    with pytest.raises(BenchmarkError, match="need 130,000 nodes"):
+        choose_node_groups(plan)

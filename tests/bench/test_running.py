@@ -29,7 +29,7 @@ VOLUME = {
 
 
 def test_a_harmful_run_is_refused_before_any_write_with_the_object_and_the_flag(server):
-    server.client.apply([obj("PersistentVolume", "spare", spec=VOLUME), service("live")])
+    server.client.apply(obj("PersistentVolume", "spare", spec=VOLUME))
     server.faults.fail(status=500, verb="create", agent="kube-bench")
     mount = {"name": "a", "persistentVolumeClaim": {"claimName": "live"}}
     for tree, options, message in (
@@ -44,7 +44,6 @@ def test_a_harmful_run_is_refused_before_any_write_with_the_object_and_the_flag(
             "existing volume spare",
         ),
         (page_crd(), "", "adds an API for everyone"),
-        (deployment("live"), "-n default", "services/live selects"),
         (deployment(volumes=[mount]), "-n default", "the PVC live"),
         (obj("ResourceQuota"), "-n default", "--allow neighbors"),
         (
@@ -55,7 +54,11 @@ def test_a_harmful_run_is_refused_before_any_write_with_the_object_and_the_flag(
     ):
         with pytest.raises(BenchmarkError, match=message):
             measure(server, save(tree), options)
-    for tree, patch in ((service(), {"spec": {"type": "LoadBalancer"}}), (webhook(), {"webhooks": []})):
+    for tree, patch in (
+        (service(), {"spec": {"type": "LoadBalancer"}}),
+        (webhook(), {"webhooks": []}),
+        (deployment(), {"spec": {"template": {"spec": {"priorityClassName": "high"}}}}),
+    ):
         with pytest.raises(BenchmarkError, match=r"the patch of .*--allow"):
             measure(server, save_steps([tree], {"patch": "a", "with": patch}))
 
@@ -184,3 +187,19 @@ def test_a_copys_operator_is_deleted_only_when_its_custom_resources_are_gone(ser
         assert server.client.get("namespace/default-0").status.phase == "Active"
         assert server.client.get("deployment/web", namespace="default-0").status.ready_replicas == 1
         server.client.patch("page/web", {"metadata": {"finalizers": None}}, namespace="default-0")
+
+
+def test_the_report_names_the_initial_delay_of_a_probe_and_the_medians(server):
+    def probed(seconds):
+        probe = {"tcpSocket": {"port": 80}, "initialDelaySeconds": seconds, "periodSeconds": 1}
+        return save(
+            deployment(
+                container={"readinessProbe": probe, "livenessProbe": probe | {"initialDelaySeconds": 900}}
+            )
+        )
+
+    facts = measure(server, probed(1), "-n default").facts
+    assert facts["Probes"].endswith("initial delays: 1 s in deployment/web")
+    assert "median of the runs" in facts["Figures"]
+    [why] = measure(server, probed(180), "-n default --timeout 3").invalid
+    assert "initial delays of probes: 180 s in deployment/web" in why

@@ -35,8 +35,12 @@ class RunTarget:
         return f"{RUN_LABEL}={self.run_id}"
 
     def create_namespace(self, labels: Mapping[str, str] | None = None) -> None:
-        """Also creates the default service account, which admission may require before a controller has created it."""
-        self.endpoint.call("POST", NAMESPACES, {"metadata": {"name": self.namespace, "labels": labels or {}}})
+        labels = {**(labels or {}), RUN_LABEL: self.run_id}
+        self.endpoint.call("POST", NAMESPACES, {"metadata": {"name": self.namespace, "labels": labels}})
+        self.create_default_account()
+
+    def create_default_account(self) -> None:
+        """Admission may require this service account before a controller has created it."""
         accounts = f"{NAMESPACES}/{self.namespace}/serviceaccounts"
         self.endpoint.call("POST", accounts, {"metadata": {"name": "default"}}, allowed=409)
 

@@ -86,7 +86,7 @@ _POD_SPEC: Final[Rule] = {
     **_each("enableServiceLinks shareProcessNamespace evictionResponders"),
     **_each("containers initContainers ephemeralContainers", _CONTAINER),
     **_each("hostNetwork hostPID hostIPC", _NODE),
-    **_each("priority priorityClassName", Harm("scheduling", "can preempt other people's pods")),
+    **_each("priority priorityClassName"),  # they are compared with the cluster's other priorities
     "securityContext": _SECURITY_CONTEXT,
     "affinity": _all_but(
         podAntiAffinity=_all_but(
@@ -167,9 +167,12 @@ KINDS: Final[Mapping[str, Rule]] = {
     ),
     "StorageVersionMigration": Harm("cluster", "rewrites objects in all namespaces"),
 }
+ROUTE_KINDS: Final = tuple(
+    _each("HTTPRoute GRPCRoute TLSRoute TCPRoute UDPRoute Route IngressRoute VirtualService")
+)
 CUSTOM_KINDS: Final[Mapping[str, Rule]] = {
     "Gateway": _LOAD_BALANCER,
-    **_each("HTTPRoute GRPCRoute TLSRoute TCPRoute UDPRoute Route IngressRoute VirtualService", _HOST_NAME),
+    **dict.fromkeys(ROUTE_KINDS, _HOST_NAME),
 }
 """The custom resources that are known to do harm. The effect of all others is unknown, and is reported as such."""
 

@@ -5,6 +5,7 @@ from math import ceil
 
 from kube.api.helpers.resources import pod_requests, to_quantities
 from kube.apimachinery.quantity import parse_quantity
+from kube.bench.errors import BenchmarkError
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import Source, Tree, find_values, get_map
 from kube.bench.inputs.stand_ins import uses_host_ports
@@ -13,6 +14,7 @@ from kube.kubelet.config import DEFAULT_CAPACITY
 HEADROOM = 1.3
 """A rolling update needs room for a quarter more pods."""
 LEAST_NODES = 3
+MOST_NODES = 20_000
 _HOSTNAME = "kubernetes.io/hostname"
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _USUAL = {name: parse_quantity(amount) for name, amount in DEFAULT_CAPACITY.items()}
@@ -21,8 +23,8 @@ Choices = dict[str, list[str]]
 
 
 def choose_node_groups(plan: Plan) -> list[Tree]:
-    """Returns the ``nodes`` of `kube up --simulation`."""
-    demands = list(_count_pods(plan))
+    """Returns the ``nodes`` of `kube up --simulation`. Raises BenchmarkError."""
+    demands = list(plan.count_pods())
     capacity, nodes = _size_nodes(demands)
     topology: dict[str, int] = {}
     for source, replicas, copies in demands:
@@ -39,6 +41,11 @@ def choose_node_groups(plan: Plan) -> list[Tree]:
                 *find_values(spec, "minDomains"),
             )
     nodes = max(nodes, topology.pop(_HOSTNAME, 0))
+    if (needed := max([nodes, *topology.values()])) > MOST_NODES:
+        raise BenchmarkError(
+            f"the pods need {needed:,} nodes, but the command's own cluster has at most {MOST_NODES:,}: "
+            "lower --count or the replicas"
+        )
     groups: list[Tree] = []
     # Pods without a selector can fill any pool, so each pool has room for all pods.
     for pool in _list_pools(plan):
@@ -60,16 +67,6 @@ def describe_node_groups(groups: list[Tree]) -> Iterator[str]:
         yield f"Added the node labels that the pods need: {', '.join(keys)}."
     if capacity := groups[0]["capacity"]:
         yield f"Raised each node's capacity to {', '.join(f'{name}={amount}' for name, amount in capacity.items())}."
-
-
-def _count_pods(plan: Plan) -> Iterator[tuple[Source, int, int]]:
-    """Yields each object that has pods, with its highest number of replicas and its number of copies."""
-    for name, sources in (("", plan.setup), *plan.sources.items()):
-        scaled = [step.replicas or 0 for step in plan.steps if step.scale == name]
-        for each in sources:
-            if each.pod:
-                replicas = max([each.spec.get("replicas") or each.spec.get("parallelism") or 1, *scaled])
-                yield each, replicas, plan.count_copies(name) if name else 1
 
 
 def _size_nodes(demands: list[tuple[Source, int, int]]) -> tuple[dict[str, str], int]:

@@ -20,7 +20,7 @@ from kube.bench import rows
 from kube.bench.definition import Step, Workload, WorkloadFile
 from kube.bench.inputs.applications import add_namespaces, can_exist_only_once, describe_broken_references
 from kube.bench.inputs.exports import SUCCESSORS, select_installed_objects, without_nulls
-from kube.bench.inputs.sources import COPY, CRD, RUN, SCALABLE, Source, count_kinds
+from kube.bench.inputs.sources import COPY, CRD, RUN, SCALABLE, Source, count_kinds, measure_depth
 from kube.bench.reporting.results import Threshold
 from kube.client.documents import DocumentError, parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
@@ -31,6 +31,11 @@ from kube.simulation.scenario.inputs.values import decode_custom_value
 FILES = Path(__file__).with_name("files")
 SHIPPED = ("pod-density", "deployments", "churn", "crd-scale")
 MOST_ARRIVALS = 10_000_000
+MOST_OBJECTS = 1_000_000
+"""The limit for the objects and pods of all create steps. The load generator keeps a record of each."""
+MOST_LEVELS = 250
+"""Objects are copied recursively, which must stay within Python's recursion limit."""
+_TOO_DEEP = f"maps and lists can be nested at most {MOST_LEVELS} levels deep"
 
 
 class Plan:
@@ -92,9 +97,22 @@ class Plan:
         for index, name in enumerate(self.workloads):
             if name not in self._existing:
                 raise self.error_at(("workloads", index), f"no step creates {name}")
+        self._check_size()
         self.thresholds = list(self._resolve_expectations())
         self.digest = self._compute_digest()
         """Equal for two plans that put the same load on a cluster."""
+
+    def _check_size(self) -> None:
+        objects = sum(self.count_copies(name) * len(sources) for name, sources in self.sources.items())
+        objects += sum(
+            replicas * copies for each, replicas, copies in self.count_pods() if each.kind != "Pod"
+        )
+        if objects > MOST_OBJECTS:
+            raise self.error_at(
+                ("workloads",),
+                f"a run creates at most {MOST_OBJECTS:,} objects and pods, but this one has {objects:,}: "
+                "lower the count or the replicas",
+            )
 
     def _compute_digest(self) -> str:
         trees = [[each.tree for each in self.all_sources if each.is_singleton]]
@@ -137,6 +155,22 @@ class Plan:
         """Does not count the replacements of a churn step."""
         return sum(step.total for step in self.steps if step.create == workload)
 
+    def count_pods(self) -> Iterator[tuple[Source, int, int]]:
+        """Yields each object that has pods, with its highest number of replicas and its number of copies."""
+        for name, sources in (("", self.setup), *self.sources.items()):
+            scaled = [step.replicas or 0 for step in self.steps if step.scale == name]
+            for each in sources:
+                if each.pod:
+                    replicas = max([each.spec.get("replicas") or each.spec.get("parallelism") or 1, *scaled])
+                    yield each, replicas, self.count_copies(name) if name else 1
+
+    def describe_probe_delays(self) -> str:
+        """Returns a list such as ``180 s in deployment/web``, with the longest delay first."""
+        delays = sorted(
+            ((each.probe_delay, each.reference) for each in self.all_sources if each.has_pods), reverse=True
+        )
+        return ", ".join(f"{seconds} s in {reference}" for seconds, reference in delays if seconds)
+
     def describe_workload(self, name: str) -> str:
         copies = self.count_copies(name)
         kinds = count_kinds(each for each in self.sources[name] if not each.is_singleton)
@@ -173,6 +207,8 @@ class Plan:
     def _read_objects(self, manifest: Any, place: config_files.Path, default_name: str) -> list[Source]:
         sources: list[Source] = []
         for inner, written in iter_manifest_items(manifest, place, self.path.parent, self.error_at):
+            if measure_depth(written.tree) > MOST_LEVELS:
+                raise self._error_in_object(written, inner, (), _TOO_DEEP)
             item = self._replace_removed_version(written)
             if resource := self._table.by_api_version(*item.type):
                 decode_item(item, inner, self._table, self.error_at)
@@ -276,6 +312,8 @@ class Plan:
 
     def _count_arrivals(self, step: Step, place: config_files.Path) -> int:
         whole = self.workloads[step.workload].count if step.create else self._existing[step.workload]
+        if whole > MOST_ARRIVALS:
+            raise self.error_at(place, f"a run creates at most {MOST_OBJECTS:,} objects: lower the count")
         count = ceil(whole * int(step.count[:-1]) / 100) if isinstance(step.count, str) else step.count
         if step.has_last_arrival:
             arrivals = sum(1 for _ in islice(step.arrival_times(self.file.seed), MOST_ARRIVALS + 1))
@@ -378,9 +416,13 @@ def _open(path: Path, data: bytes | None) -> ConfigFile:
     if not data.strip():
         raise ConfigFileError(str(path), 0, "", "the file is empty")
     trees = []
-    with suppress(DocumentError, msgspec.DecodeError):  # either reader reports it with its line
+    with suppress(
+        DocumentError, msgspec.DecodeError, RecursionError
+    ):  # either reader reports it with its line
         for document in parse_manifest_documents(data):
             trees.append(msgspec.json.decode(document.json))  # noqa: PERF401  # keeps those before an error
+    if any(measure_depth(each) > MOST_LEVELS for each in trees):
+        raise ConfigFileError(str(path), 0, "", _TOO_DEEP)
     if trees and isinstance(trees[0], dict) and {"apiVersion", "kind"} & trees[0].keys():
         return _ManifestAsWorkloadFile(path)
     if len(trees) > 1:

@@ -86,6 +86,14 @@ class Source:
             return get_map(self.spec, "jobTemplate", "spec", "template")
         return get_map(self.spec, "template") if self.has_pods else {}
 
+    @property
+    def probe_delay(self) -> int:
+        """The longest initial delay, in seconds, of the probes that a pod must pass to become ready."""
+        spec = self.decode_pod().spec
+        containers = (*spec.init_containers, *spec.containers)
+        probes = [probe for each in containers for probe in (each.startup_probe, each.readiness_probe)]
+        return max((each.initial_delay_seconds for each in probes if each), default=0)
+
     def decode_pod(self) -> Pod:
         try:
             return default_pod(serializer.decode(Pod, serializer.encode({"spec": get_map(self.pod, "spec")})))
@@ -141,6 +149,16 @@ def find_values(tree: Any, field: str) -> Iterator[Any]:
     if isinstance(tree, list):
         for each in tree:
             yield from find_values(each, field)
+
+
+def measure_depth(tree: Any) -> int:
+    """Returns how deeply maps and lists are nested, without recursion."""
+    depth = 0
+    level = [tree]
+    while level := [each for each in level if isinstance(each, dict | list)]:
+        depth += 1
+        level = [item for each in level for item in (each.values() if isinstance(each, dict) else each)]
+    return depth
 
 
 def get_storage_class(volume: Tree) -> str | None:

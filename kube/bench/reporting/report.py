@@ -2,6 +2,7 @@ import shutil
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
 from kube.bench.reporting import busy
@@ -39,10 +40,12 @@ class Report:
         line = f"[{minutes}:{seconds:02}] {self.result.benchmark}: {text}"
         if sys.stderr.isatty():
             width = shutil.get_terminal_size().columns - 1
-            sys.stderr.write(f"\r{line[:width]:{width}}")
+            line = f"\r{line[:width]:{width}}"
         else:
-            sys.stderr.write(f"{line}\n")
-        sys.stderr.flush()
+            line += "\n"
+        with suppress(OSError):  # the cleanup must go on if the reader was killed
+            sys.stderr.write(line)
+            sys.stderr.flush()
 
     def runs(self, count: int, what: str = "") -> Iterator[int]:
         """Like ``range``, with progress."""

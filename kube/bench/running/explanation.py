@@ -5,13 +5,14 @@ from pathlib import Path
 
 from kube.apimachinery.errors import ApiError
 from kube.bench.errors import BenchmarkError, NotReadyError
+from kube.bench.inputs.plan import Plan
 from kube.client.errors import KubeconfigError
 from kube.sdk.client import Client
 from kube.why.answer import why
 from kube.why.report import TIMEOUT_SECONDS
 
 
-def explain(error: BenchmarkError, kubeconfig: Path, context: str | None) -> str:
+def explain(error: BenchmarkError, plan: Plan, kubeconfig: Path, context: str | None) -> str:
     """Returns the error's message, with the findings if it has an object."""
     if not isinstance(error, NotReadyError) or not error.reference:
         return str(error)
@@ -19,6 +20,8 @@ def explain(error: BenchmarkError, kubeconfig: Path, context: str | None) -> str
         findings = asyncio.run(_list_findings(error, kubeconfig, context))
     except (ApiError, KubeconfigError, TimeoutError) as failure:
         findings = [f"The cause could not be read: {str(failure) or 'the server did not respond'}"]
+    if delays := plan.describe_probe_delays():
+        findings.append(f"--timeout must leave time for the initial delays of probes: {delays}.")
     return "\n  ".join([str(error), *findings])
 
 

@@ -4,11 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
-import msgspec
-
 from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS
-from kube.apimachinery.labels import matches_without_validation
-from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.bench.http.target import RunTarget
 from kube.bench.inputs import effects
@@ -24,14 +20,6 @@ _SHARED_NAME = "has a name by which others can use it, and the cleanup would rem
 _NEW_API = Harm("cluster", "adds an API for everyone, and the cleanup would delete all objects of that kind")
 _SERVICES = Resource("v1", "services", True)
 _SHARED_SERVICES = {("kubernetes", "default"), ("kube-dns", "kube-system")}
-_SELECTING_RESOURCES = (
-    _SERVICES,
-    Resource("policy/v1", "poddisruptionbudgets", True),
-)
-_ADOPTING_RESOURCES = (
-    Resource("v1", "replicationcontrollers", True),
-    *(Resource("apps/v1", plural, True) for plural in ("deployments", "replicasets", "daemonsets")),
-)
 
 
 class Guard:
@@ -119,6 +107,10 @@ class Guard:
             yield "", Harm("cluster", "can extend it to other people's objects")
         if get_map(body, "metadata").get("labels", {}) is None:
             yield "metadata.labels", Harm("cluster", "removes the label by which the cleanup finds it")
+        if "priorityClassName" in get_map(body, "spec", "template", "spec") or any(
+            find_values(body, "priorityClassName")
+        ):
+            yield "priorityClassName", Harm("scheduling", "can preempt other people's pods")
         if self._plan.namespace:
             for field in ("selector", "podSelector", "podAntiAffinity"):
                 if field in get_map(body, "spec") or any(find_values(body, field)):
@@ -148,7 +140,7 @@ class Guard:
         return ""
 
     def _check_neighbors(self, source: Source, original: Source) -> Harms:
-        """Checks the references and labels of an object in a namespace that others use too."""
+        """Checks the references of an object in a namespace that others use too."""
         siblings = next((each for each in self._plan.sources.values() if original in each), [])
         own = {(each.kind, each.name) for each in self._created if each.is_singleton or each in siblings}
         for field in ("scaleTargetRef", "targetRef"):
@@ -160,34 +152,8 @@ class Guard:
         for name in find_values(source.pod, "claimName"):
             if ("PersistentVolumeClaim", str(name)) not in own:
                 yield f"the PVC {name}", DISK
-        labels = get_map(source.pod, "metadata", "labels")
-        can_be_adopted = source.kind in ("Pod", "ReplicaSet")
-        for resource in _SELECTING_RESOURCES + (_ADOPTING_RESOURCES if can_be_adopted else ()):
-            others = self._list(resource.build_path(self._target.namespace))
-            if others is None:
-                yield (
-                    "its pods",
-                    Harm("neighbors", f"may be selected by {resource.plural}, which you may not list"),
-                )
-            for other in others or ():
-                if _selects(resource, get_map(other, "spec").get("selector"), labels):
-                    name = f"{resource.plural}/{other['metadata']['name']}"
-                    yield (
-                        "its pods",
-                        Harm(
-                            "neighbors", f"have labels that {name} selects, so it would take them for its own"
-                        ),
-                    )
 
     def _list_objects(self, path: str) -> list[Tree] | None:
         """Returns None if the user may not list them."""
         listed = self._target.endpoint.call("GET", path, allowed=403)
         return None if listed is None else list(listed["items"])
-
-
-def _selects(resource: Resource, selector: Tree | None, labels: dict[str, str]) -> bool:
-    if resource.version == "v1":  # its selectors are plain maps, and an empty one selects nothing
-        return bool(selector) and matches_without_validation(selector, labels)
-    return selector is not None and matches_without_validation(
-        msgspec.convert(selector, LabelSelector), labels
-    )

@@ -3,7 +3,7 @@
 import json
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -73,7 +73,9 @@ class Preparation:
         cleanup: Cleanup,
         *,
         has_namespace: bool = False,
+        check: Callable[[], None] = lambda: None,
     ) -> None:
+        """``check`` is called when the run's namespace exists, and nothing else does."""
         self.plan = plan
         self.target = target
         self.discovery = discovery
@@ -92,6 +94,7 @@ class Preparation:
             if error.status != 403 or target.guest_id:
                 raise
             raise BenchmarkError(f"{error}. With rights to only one namespace, give --namespace") from None
+        check()
         self._create_singletons()
         self.templates = {name: list(self._build_templates(name)) for name in plan.workloads}
         for index, step in enumerate(plan.steps):
@@ -186,7 +189,7 @@ class Preparation:
                     path = f"{self._build_path(each)}?fieldValidation=Strict"
                     self.target.endpoint.call("POST", path, bodies[each].encode(), allowed=409)
                 except RefusedError as error:
-                    raise each.error_at(_find_field(error), error.message) from None
+                    raise each.error_at(find_field(error), error.message) from None
             for each in batch:
                 self._wait_until_ready(each)
 
@@ -216,7 +219,7 @@ class Preparation:
             tree = copier.build_tree(source)
             error = self._dry_run(source, tree)
             if error and not (len(sources) > 1 and _may_lack_its_copy(source, error)):
-                raise source.error_at(_find_field(error), error.message)
+                raise source.error_at(find_field(error), error.message)
             resource = self.discovery.resources[source]
             namespace = self._fill(copier.get_namespace(source))
             yield Template(
@@ -237,7 +240,7 @@ class Preparation:
         if error is None or (is_strategic and (error.status == 422 or ".$" in error.message)):
             return
         if error.status in (400, 422):
-            raise self.plan.error_at(("steps", index, "with", *_find_field(error)), error.message)
+            raise self.plan.error_at(("steps", index, "with", *find_field(error)), error.message)
 
     def _dry_run(self, source: Source, tree: Tree) -> RefusedError | None:
         # The last copy has the longest name.
@@ -255,7 +258,7 @@ class Preparation:
         return None
 
 
-def _find_field(error: RefusedError) -> Path:
+def find_field(error: RefusedError) -> Path:
     found = _FIELD_IN_MESSAGE.search(error.message)
     return parse_path(found[1]) if found else ()
 

@@ -17,6 +17,7 @@ import click
 import msgspec
 
 from kube.bench.harness import FAIL_IF_WORSE_HELP, Parser, common_options
+from kube.bench.lifeline import start_child, stop_with_parent
 from kube.bench.processes import SERVER_PYTHON, directory
 from kube.bench.reporting import page
 from kube.bench.reporting.overview import render_markdown
@@ -77,6 +78,7 @@ class _PassthroughCommand(click.Command):
 @click.command(cls=_PassthroughCommand, add_help_option=False)
 def bench(arguments: tuple[str, ...]) -> None:
     """Run benchmarks, and compare their results. Use --help to list the benchmarks, or NAME --help for one of them."""
+    stop_with_parent()
     main(list(arguments))
 
 
@@ -251,7 +253,7 @@ def measure(python: str, name: str, arguments: list[str]) -> Result:
             *arguments,
         ]
         output = None if arguments == ["--help"] else sys.stderr
-        with subprocess.Popen(command, env=environment, stdout=output) as worker, passing_signals_to(worker):  # noqa: S603  # runs this package
+        with start_child(command, environment, stdout=output) as worker, passing_signals_to(worker):
             code = worker.wait()
         if code < 0:
             raise CommandError(f"{name} was ended by {signal.Signals(-code).name}")
@@ -278,7 +280,9 @@ def passing_signals_to(worker: subprocess.Popen[bytes]) -> Iterator[None]:
     """The worker has servers and namespaces to remove, so this process waits for it even after Ctrl-C."""
     # On Windows, terminate() would kill the worker, which gets Ctrl-C from the console anyway.
     handler = (lambda *_: None) if os.name == "nt" else (lambda *_: worker.terminate())
-    handlers = {each: signal.signal(each, handler) for each in STOP_SIGNALS}
+    # There, SIGTERM means that the parent has ended. This process must end too, which stops the worker.
+    numbers = [signal.SIGINT] if os.name == "nt" else STOP_SIGNALS
+    handlers = {each: signal.signal(each, handler) for each in numbers}
     try:
         yield
     finally:
