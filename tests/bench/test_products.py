@@ -79,12 +79,12 @@ def test_the_run_is_refused_or_the_original_is_unchanged_and_takes_writes(
             install(kubectl, read_product(each))
             kubectl("wait", "crds", "--all", "--for=condition=Established")
     trees = read_product(product)
-    if options:
-        # Simulated pods neither serve an API, which would block the deletion of namespaces, nor create Secrets.
-        plan = Plan(save(*(each for each in trees if each["kind"] != "APIService")), count=2)
-        list(add_stand_ins(plan, [each.group for each in plan.all_sources], runs_programs=True))
-        monkeypatch.setattr("kube.cli.bench.run.read_plan", lambda _: plan)
-    original = install(kubectl, [each for each in trees if not options or each["kind"] != "APIService"])
+    # Simulated pods neither serve an API, which would block the deletion of namespaces, nor create Secrets.
+    trees = [each for each in trees if each["kind"] != "APIService"]
+    plan = Plan(save(*trees), count=2 if options else 1)
+    list(add_stand_ins(plan, [each.group for each in plan.all_sources], runs_programs=True))
+    monkeypatch.setattr("kube.cli.bench.run.read_plan", lambda _: plan)
+    original = install(kubectl, trees)
     before = read_state(kubectl, original)
     measure_step = Run.measure
 

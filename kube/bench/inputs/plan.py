@@ -164,12 +164,12 @@ class Plan:
                     replicas = max([each.spec.get("replicas") or each.spec.get("parallelism") or 1, *scaled])
                     yield each, replicas, self.count_copies(name) if name else 1
 
-    def describe_probe_delays(self) -> str:
+    def describe_probe_delays(self, above: float = 0) -> str:
         """Returns a list such as ``180 s in deployment/web``, with the longest delay first."""
         delays = sorted(
             ((each.probe_delay, each.reference) for each in self.all_sources if each.has_pods), reverse=True
         )
-        return ", ".join(f"{seconds} s in {reference}" for seconds, reference in delays if seconds)
+        return ", ".join(f"{seconds} s in {reference}" for seconds, reference in delays if seconds > above)
 
     def describe_workload(self, name: str) -> str:
         copies = self.count_copies(name)

@@ -20,7 +20,8 @@ def explain(error: BenchmarkError, plan: Plan, kubeconfig: Path, context: str | 
         findings = asyncio.run(_list_findings(error, kubeconfig, context))
     except (ApiError, KubeconfigError, TimeoutError) as failure:
         findings = [f"The cause could not be read: {str(failure) or 'the server did not respond'}"]
-    if delays := plan.describe_probe_delays():
+    # A delay far below the timeout is not the cause, and would distract from the findings.
+    if delays := plan.describe_probe_delays(above=min(step.timeout for step in plan.steps) / 2):
         findings.append(f"--timeout must leave time for the initial delays of probes: {delays}.")
     return "\n  ".join([str(error), *findings])
 
