@@ -9,6 +9,7 @@
 # make sim        run the whole cluster under faults, each seed under two PYTHONHASHSEEDs. SEEDS is the number of
 #                 seeds, and FIRST the first one. SIMULATION=store runs the store alone.
 # make mutants    search for seeds that find each planted bug
+# make guards     remove conditions one at a time, and list those that no test misses
 
 SHELL := /bin/sh
 VENV := .venv
@@ -27,7 +28,7 @@ FIRST ?= 1
 # Without cached bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up test test-long test-mutants lint check generate release-check docs format install bench sim mutants clean
+.PHONY: up test test-long test-mutants lint check generate release-check docs format install bench sim mutants guards clean
 
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
@@ -86,6 +87,9 @@ sim: $(DEV)
 
 mutants: $(DEV)
 	@$(BIN)/python -m tests.simulation.mutants $(ARGS)
+
+guards: $(DEV)
+	@$(BIN)/python -m scripts.guards $(ARGS)
 
 clean:
 	rm -rf $(VENV) site .mypy_cache .ruff_cache .pytest_cache .import_linter_cache
