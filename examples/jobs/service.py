@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import hashlib
 import socket
+import sys
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
@@ -69,11 +70,14 @@ class JobService:
     statistics: Ref[str | None]
 
     def __init__(self, data_dir: str) -> None:
-        self.cluster = Cluster(data_dir=data_dir, programs={"task": self.run_task}, require_programs=True)
+        self.cluster = Cluster(
+            name="jobs", data_dir=data_dir, programs={"task": self.run_task}, require_programs=True
+        )
         self.started = asyncio.Event()
 
     async def lifespan(self, _: web.Application) -> AsyncIterator[None]:
         async with self.cluster:
+            print(f"Dashboard: {self.cluster.dashboard_link}", file=sys.stderr)  # noqa: T201  # the program's output
             self.statistics = await self.cluster.system.start(Statistics, name="statistics")
             self.started.set()
             yield

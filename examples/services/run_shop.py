@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,6 +16,7 @@ WORKLOADS = ("statefulset/db", "deployment/api", "deployment/front")
 
 async def main(data_dir: str, port: int) -> None:
     async with Cluster(
+        name="shop",
         nodes=3,
         data_dir=data_dir,
         manifests=MANIFESTS,
@@ -23,6 +25,7 @@ async def main(data_dir: str, port: int) -> None:
         publish=[f"{port}:30080"],
         shutdown_grace_period=10,
     ) as cluster:
+        print(f"Dashboard: {cluster.dashboard_link}", file=sys.stderr)  # noqa: T201  # the program's output
         for workload in WORKLOADS:
             await cluster.client.wait_for(workload)
         await cluster.address("front", 80)  # waits until the Service knows the ready pods

@@ -7,6 +7,7 @@ uvicorn app:app
 import asyncio
 import json
 import signal
+import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
@@ -51,7 +52,8 @@ def close_on_signal(client: Client) -> None:
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[dict[str, Client]]:
-    async with Cluster(nodes=10, manifests=WEB) as cluster:
+    async with Cluster(name="web", nodes=10, manifests=WEB) as cluster:
+        print(f"Dashboard: {cluster.dashboard_link}", file=sys.stderr)  # noqa: T201  # the program's output
         close_on_signal(cluster.client)
         yield {"client": cluster.client}
 

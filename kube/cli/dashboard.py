@@ -6,8 +6,9 @@ from typing import Final
 
 import click
 
-from kube.cli.clusters import DEFAULT, NamedCluster, list_running_clusters, validate_cluster_name
+from kube.cli.clusters import validate_cluster_name
 from kube.cli.errors import CommandError
+from kube.cluster.names import DEFAULT, NamedCluster, list_running_clusters
 
 SIGNAL_KEY: Final = "dashboardSignal"
 """The key in a cluster's info file that names the signal on which it starts its dashboard."""

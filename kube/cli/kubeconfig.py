@@ -5,11 +5,11 @@ from pathlib import Path
 import click
 
 from kube.base import text
-from kube.cli.clusters import HOME_KUBECONFIG
 from kube.cli.errors import CommandError
 from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.client import errors
 from kube.client.kubeconfig import kubeconfig as files
+from kube.cluster.names import HOME_KUBECONFIG
 
 
 @click.command()

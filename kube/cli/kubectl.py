@@ -5,9 +5,9 @@ import shutil
 from collections.abc import Sequence
 from typing import Final
 
-from kube.cli.clusters import list_running_clusters
 from kube.cli.errors import CommandError
 from kube.cli.target import find_kubeconfig
+from kube.cluster.names import list_running_clusters
 
 VERBS: Final = frozenset((
     "annotate", "api-resources", "api-versions", "apply", "attach", "auth", "autoscale", "certificate", "cluster-info",

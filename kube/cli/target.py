@@ -10,10 +10,11 @@ from typing import Final
 
 import click
 
-from kube.cli.clusters import DEFAULT, NamedCluster, list_running_clusters, validate_cluster_name
+from kube.cli.clusters import validate_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.names import DEFAULT, NamedCluster, list_running_clusters
 
 DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
 

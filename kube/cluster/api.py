@@ -211,7 +211,7 @@ class ClusterApiServer:
         config: Any = self._config
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
-            listen=config.listen is not None or config.has_pods_that_need_https,
+            listen=config.listen is not None or config.name is not None or config.has_pods_that_need_https,
             host=host,
             port=port,
             tokens=dict(config.tokens),

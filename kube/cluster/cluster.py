@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from kube.apimachinery.durations import Span
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.cluster import copies, manifests, restart, stored_nodes
+    from kube.cluster import copies, manifests, restart, stored_nodes, visibility
     from kube.cluster.host_access import HostPortPublisher
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.cri.programs import preflight
@@ -83,6 +83,7 @@ else:
     preflight = LazyModule("kube.cri.programs.preflight")
     restart = LazyModule("kube.cluster.restart")
     stored_nodes = LazyModule("kube.cluster.stored_nodes")
+    visibility = LazyModule("kube.cluster.visibility")
 
 __all__ = ("Cluster", "ClusterConfig")
 
@@ -115,6 +116,9 @@ class Cluster:
         self.nodes: dict[str, KubeletNode] = {}
         self.published: dict[str, int] = {}
         """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""
+        self.dashboard_link: str = ""
+        """The dashboard's URL with its access token, while a cluster with a ``name`` runs."""
+        self._visibility = AsyncExitStack()
         self._controllers = select_enabled_controllers(
             controller_factories(ControllerSettings(root_ca="")), config.controllers
         )
@@ -162,12 +166,19 @@ class Cluster:
             await self.stop()
             raise
         try:
+            if self.config.name is not None:
+                await self._make_visible(self.config.name)
             if self.config.manifests is not None:
                 await self._apply_manifests()
             await self._api.record_upgrade(self.store)
         except BaseException:
             await self.stop()
             raise
+
+    async def _make_visible(self, name: str) -> None:
+        await import_in_thread("kube.cluster.visibility", "kube.dashboard.server")
+        self.dashboard_link = await self._visibility.enter_async_context(visibility.make_visible(self, name))
+        self._visibility.callback(setattr, self, "dashboard_link", "")
 
     async def _apply_manifests(self) -> None:
         config = self.config
@@ -370,6 +381,7 @@ class Cluster:
             if machines is not None:
                 parts.push_async_callback(machines.stop_failure_injection)
             parts.push_async_callback(self._steps.aclose)
+            parts.push_async_callback(self._visibility.aclose)
         if system is not None and system.failure is not None and not system.has_raised_failure:
             raise system.failure
         if components is not None and components.detector is not None:

@@ -111,6 +111,12 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     listen: tuple[str, int] | None = None
     """Host and port for HTTPS, with port 0 for a free one. By default no socket is opened."""
+    name: str | None = None
+    """Makes the cluster visible to ``kube list``, ``kube why`` and kubectl, as ``kube up --name`` does, and serves its
+    dashboard at ``Cluster.dashboard_link``. Calls that block the event loop are then reported too.
+    """
+    print_logs: bool = False
+    """Whether to print the logs of all programs and real containers to standard error, each line after its pod's name."""
     etcd_listen: tuple[str, int] | None = None
     """Host and port at which this process serves its store over etcd's gRPC API; port 0 for a free one. It
     has neither TLS nor authentication, and every client can read and write everything, so use a loopback
@@ -291,6 +297,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 "data_dir": self.data_dir is not None,
                 "store": isinstance(self.store, (str, Etcd3Config)),
                 "listen": self.listen is not None,
+                "name": self.name is not None,
                 "etcd_listen": self.etcd_listen is not None,
                 "publish": bool(self.publish),
                 "runtime": self.runtime != RUNTIMES[0],
@@ -326,6 +333,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         require_positive(self, "max_events", "node_monitor_period", "node_monitor_grace_period")
         if self.shutdown_grace_period is not None:
             require_positive(self, "shutdown_grace_period")
+        if self.name is not None:
+            from kube.cluster.names import check_cluster_name  # noqa: PLC0415  # lazy import: few clusters have a name
+
+            check_cluster_name(self.name)
         if self.require_programs and not self.programs:
             raise ValueError("with require_programs, no pod can run unless you also pass programs")
         if self.clock is not None and not all(

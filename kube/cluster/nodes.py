@@ -105,7 +105,7 @@ class ClusterNodes:
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
             broadcaster,
             rng.fork("nodes"),
-            self.programs.runner if config.programs else None,
+            self.programs.runner if config.programs or config.print_logs else None,
             self._create_node_client,
             simulation=self._config.script,
             open_volumes=self.programs.open_volumes if config.programs else None,

@@ -53,6 +53,7 @@ class ClusterPrograms:
             api.get_url_and_ca,
             partial(PodProgram, connect=self._create_pod_client),
             network=self._create_network(nodes),
+            prints_logs=config.print_logs,
             directories=PodDirectories(config.nodes_dir),
         )
 

@@ -33,8 +33,8 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
-from kube.cluster.cluster import Cluster
 from kube.dashboard import objects
+from kube.dashboard.interface import RunningCluster
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding
 from kube.why.summary import SchedulingDecisionSummary, summarize_scheduling_decision
@@ -77,7 +77,7 @@ class Dashboard:
     cluster's event loop.
     """
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
         self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {

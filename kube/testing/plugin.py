@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 from kube.base.extras import build_pip_install_command
+from kube.base.recent_output import RECORDERS, RecentOutput
 from kube.testing.redirect import redirect_clients
 
 if TYPE_CHECKING:
@@ -211,6 +212,15 @@ def _explain_ignored_cluster_marker(item: pytest.Item) -> str:
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol() -> Generator[None, object, object]:
+    RECORDERS.append(RecentOutput())
+    try:
+        return (yield)
+    finally:
+        RECORDERS.pop()
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
     if result.failed and result.when != "teardown":
@@ -221,4 +231,6 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
                 except Exception as error:  # noqa: BLE001  # the test's own failure must still be reported
                     text = f"The cluster could not be read: {error}"
                 result.sections.append((f"Not ready in {name}", text))
+        if RECORDERS and (text := RECORDERS[-1].format()):
+            result.sections.append(("Last lines of the pods' programs", text))
     return result

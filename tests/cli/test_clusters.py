@@ -22,9 +22,9 @@ import pytest
 from kube import Client
 from kube.api.types.core_v1 import Namespace
 from kube.base.process.pids import unique_process_id
-from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.names import NamedCluster, reserve_cluster_name
 from tests.e2e.harness import READY, interrupt, kube, said
 from tests.platforms.home import home_variables, set_home
 from tests.store.servers import free_port
@@ -173,7 +173,7 @@ def test_down_without_a_cluster_succeeds(run: Run, tmp_path: Path) -> None:
 
 HOLDER = """
 import sys, time
-from kube.cli.clusters import NamedCluster
+from kube.cluster.names import NamedCluster
 NamedCluster("other").reserve_name()
 print("taken", flush=True)
 time.sleep(60)

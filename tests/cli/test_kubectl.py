@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from kube.cli.clusters import reserve_cluster_name
 from kube.cli.main import kube
+from kube.cluster.names import reserve_cluster_name
 
 
 @pytest.fixture(autouse=True)

@@ -12,9 +12,9 @@ from click.testing import CliRunner
 
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
-from kube.cli.clusters import reserve_cluster_name
 from kube.cli.main import kube
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.names import reserve_cluster_name
 from tests.cli.commands import leaf_commands
 from tests.store.servers import free_port
 

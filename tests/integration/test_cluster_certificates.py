@@ -20,6 +20,7 @@ from kube.base.clock import SystemClock
 from kube.base.wire import certificate, pem
 from kube.cli.up import process as up_process
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster import visibility
 from tests.platforms.home import set_home
 
 DAY = 86_400
@@ -83,7 +84,7 @@ async def test_a_running_cluster_renews_all_certificates(
 ) -> None:
     set_home(monkeypatch, tmp_path)
     monkeypatch.setattr(tls, "CHECK_SECONDS", 0.01)
-    monkeypatch.setattr(up_process, "CHECK_SECONDS", 0.01)
+    monkeypatch.setattr(visibility, "CHECK_SECONDS", 0.01)
     clock, path = ShiftedClock(), tmp_path / "config"
     async with Cluster(**BARE, clock=clock) as cluster:
         instance = cluster.loopback.instance

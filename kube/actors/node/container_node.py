@@ -43,6 +43,7 @@ from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.pods.table import PodWorkerTable
+from kube.kubelet.runtimes.output_follower import follow_container
 from kube.kubelet.runtimes.real import RealContainerRuntimeHelper
 from kube.kubelet.server.host import RealNodeKubeletServer
 from kube.kubelet.stats.host_pages import RealNodeStatsHandler
@@ -326,7 +327,16 @@ class ContainerNode(KubeletNode):
         )
         programs = self.nodes.programs if machine.runtime.name == PROCESS else None
         helper = partial(
-            RealContainerRuntimeHelper, manager, volumes, hooks, operations, client=client, programs=programs
+            RealContainerRuntimeHelper,
+            manager,
+            volumes,
+            hooks,
+            operations,
+            client=client,
+            programs=programs,
+            on_started=None
+            if self.nodes.programs is None
+            else partial(follow_container, self.nodes.programs, machine),
         )
         state = self._create_node_state(system, client, services, helper, first_range=first_range)
         disks = PodDiskStats(manager, volumes.get_volume_path)

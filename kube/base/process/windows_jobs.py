@@ -6,11 +6,12 @@ import sys
 from ctypes.wintypes import HANDLE
 from typing import Final
 
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
+
 assert sys.platform == "win32"
 
 CREATE_SUSPENDED: Final = 0x4
 _PROCESS_ALL_ACCESS: Final = 0x1FFFFF
-_KILLED_EXIT_CODE: Final = 137
 _EXTENDED_LIMIT_INFORMATION: Final = 9
 _KILL_ON_JOB_CLOSE: Final = struct.pack("qqINNINII6Q4N", 0, 0, 0x2000, *[0] * 16)
 """A JOBOBJECT_EXTENDED_LIMIT_INFORMATION with only the flag that ends the job when this process dies."""
@@ -42,6 +43,6 @@ def kill_job(pid: int) -> None:
     if pid not in _jobs:
         raise ProcessLookupError(pid)
     job, process = _jobs.pop(pid)
-    _kernel.TerminateJobObject(job, _KILLED_EXIT_CODE)
+    _kernel.TerminateJobObject(job, KILLED_EXIT_CODE)
     _kernel.CloseHandle(job)
     _kernel.CloseHandle(process)

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kube.cli.clusters import Facts, NamedCluster, list_running_clusters
+from kube.cluster.names import Facts, NamedCluster, list_running_clusters
 
 PREFIX: Final = "kind-"
 AUDIT_LOG: Final = "audit.log"

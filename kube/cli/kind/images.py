@@ -8,9 +8,9 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from kube.cli.clusters import Facts
 from kube.cli.errors import CommandError, warn
 from kube.cli.kind.docker import find_docker
+from kube.cluster.names import Facts
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.programs.rules import find_image_rule

@@ -17,7 +17,6 @@ import msgspec
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base import logging
-from kube.cli.clusters import NamedCluster, reserve_cluster_name
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import image_directory
 from kube.cli.kind.clusters import AUDIT_LOG, PREFIX
@@ -25,6 +24,7 @@ from kube.cli.runner import run
 from kube.cli.up.detached import redirect_output_to_log
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.names import NamedCluster, reserve_cluster_name
 
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster

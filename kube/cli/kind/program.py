@@ -22,7 +22,7 @@ from click.shell_completion import get_completion_class
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.version import VERSION, get_go_architecture
-from kube.cli.clusters import Facts, down
+from kube.cli.clusters import down
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import F
 from kube.cli.flags.text import require_utf8_arguments, split_comma_list
@@ -33,6 +33,7 @@ from kube.cli.stand_ins import PYTHON
 from kube.cli.up.detached import launch_detached_cluster
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
+from kube.cluster.names import Facts
 
 KIND_VERSION: Final = "0.32.0"
 """The kind release whose command line this emulates. Scripts check this version."""

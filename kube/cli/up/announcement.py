@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from kube.cli.clusters import Facts
+from kube.cluster.names import Facts
 
 
 def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bool = False) -> None:

@@ -7,10 +7,10 @@ from typing import Any
 
 from kube.api.types.core_v1 import Service
 from kube.apimachinery.errors import ApiError
-from kube.cli.clusters import Facts
 from kube.cli.errors import CommandError, warn
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import RUNTIMES
+from kube.cluster.names import Facts
 from kube.cri.programs.rules import has_rule
 from kube.sdk.sources import MANIFEST_SUFFIXES, ManifestItem, read_objects
 

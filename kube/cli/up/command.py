@@ -9,7 +9,8 @@ import click
 from click.core import ParameterSource
 
 from kube.base.private_files import is_disk_full_error
-from kube.cli.clusters import NamedCluster, reserve_cluster_name, validate_cluster_name
+from kube.base.terminal import BackgroundStderr
+from kube.cli.clusters import validate_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.cli.extra import require_etcd_dependencies
 from kube.cli.flags.access_options import access_settings_from_flags, add_access_options, is_access_option
@@ -32,12 +33,13 @@ from kube.cli.flags.switches import parse_bool_pairs
 from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
+from kube.cluster.names import NamedCluster, reserve_cluster_name
 from kube.etcd.protobuf.extra import SERVER_AND_CLIENT_MODULES
 
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Running an application": ("--filename", "--recursive", "--program*", "--host-image"),
+    "Running an application": ("--filename", "--recursive", "--program*", "--print-logs", "--host-image"),
     "Nodes and pods": ("--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
@@ -162,6 +164,9 @@ GROUPS: Final = {
 )
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
+@click.option(
+    "--print-logs", is_flag=True, help="Print the logs of all programs and real containers to standard error."
+)
 @host_image_option
 @click.option(
     "--simulation",
@@ -278,6 +283,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         "publish": publish,
         "load_balancers": load_balancers,
         "host_images": others.pop("host_images"),
+        "print_logs": others.pop("print_logs"),
         "image_dir": image_directory(),
         "kubernetes_version": others.pop("kubernetes_version"),
         "runtime_config": runtime_config,
@@ -357,7 +363,13 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
     from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
 
-    logging.configure(level=log_level.upper())
+    stream: Any = None
+    if settings[
+        "print_logs"
+    ]:  # once the pods' logs have stalled the terminal, a warning must not block either
+        stream = BackgroundStderr()
+        click.get_current_context().call_on_close(stream.close)
+    logging.configure(stream, log_level.upper())
     run(
         run_cluster_until_stopped(
             settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import click
 
-from kube.cli.clusters import Facts, NamedCluster
 from kube.cli.up.announcement import print_ready_message
+from kube.cluster.names import Facts, NamedCluster
 
 FLAG: Final = "--is-detached"
 """The flag that replaces --detach in the arguments of the background process."""

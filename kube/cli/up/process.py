@@ -13,11 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
 from kube.base.private_files import is_disk_full_error
-from kube.cli.clusters import HOME_KUBECONFIG, Facts, NamedCluster
 from kube.cli.dashboard import SIGNAL_KEY
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
@@ -26,6 +24,8 @@ from kube.cli.up.announcement import print_ready_message
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
+from kube.cluster.names import HOME_KUBECONFIG, ClusterNameError, Facts, NamedCluster
+from kube.cluster.visibility import describe_cluster, renew_kubeconfig
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.etcd.client.config import EtcdURLError
 from kube.store.errors import StoreError
@@ -68,7 +68,7 @@ async def run_cluster_until_stopped(
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
         beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
-        if _is_terminal_foreground_process() and not as_json:
+        if _is_terminal_foreground_process() and not as_json and not running.config.print_logs:
             from kube.cli.up.live import show_status_line  # noqa: PLC0415  # lazy import: only terminals need rich
 
             beside.append(show_status_line(running))
@@ -157,21 +157,16 @@ async def _serve_dashboard_on_request(
                 parts.push_async_callback(page.stop)
                 cluster.write_info({**facts, "dashboard": page.link})
                 await asyncio.Event().wait()
-        except CommandError as error:
+        except (CommandError, ClusterNameError) as error:
             get_logger(__name__).warning("dashboard not started", error=error.message)
 
 
 async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, path: Path) -> None:
-    """Write the kubeconfig again whenever its certificate has been renewed."""
-    while True:
-        await running.system.clock.sleep(CHECK_SECONDS)
-        if running.url and (current := running.kubeconfig(written.current_context)).users != written.users:
-            try:
-                await asyncio.to_thread(kubeconfig.write, path, current)
-                await asyncio.to_thread(_update_home_kubeconfig_entry, current)
-                written = current
-            except KubeconfigError as error:
-                get_logger(__name__).warning("kubeconfig not renewed", error=str(error))
+    def write(current: kubeconfig.Kubeconfig) -> None:
+        kubeconfig.write(path, current)
+        _update_home_kubeconfig_entry(current)
+
+    await renew_kubeconfig(running, written, write)
 
 
 def _write_kubeconfigs(
@@ -234,25 +229,9 @@ def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
 def _build_cluster_info(
     running: Cluster, settings: dict[str, Any], cluster: NamedCluster, path: Path
 ) -> Facts:
-    store = settings.get("store")
-    facts = {
-        "name": cluster.name,
-        "server": running.url,
-        "kubeconfig": str(path.expanduser().absolute()),
-        "version": f"v{running.kubernetes_version}.0",
-        "nodes": len(running.nodes),
-        "replicas": 0 if store else settings["replicas"],
-        "store": f"etcd at {', '.join(store.endpoints)}"
-        if store
-        else str(settings.get("data_dir", "memory")),
-        "runtime": running.runtime[0],
-        "runtimeReason": running.runtime[1],
-        "pid": os.getpid(),
-    }
-    if running.config.host_images or any(rule.host_image for rule in running.config.image_rules):
-        facts["hasHostImages"] = True
-    if running.published:
-        facts["published"] = running.published
+    facts = describe_cluster(running, cluster.name, path)
+    if "data_dir" in settings and "store" not in settings:
+        facts["store"] = str(settings["data_dir"])  # as the user wrote it
     if running.etcd_address is not None:
         facts["etcd"] = "http://{}:{}".format(*running.etcd_address)
     return facts

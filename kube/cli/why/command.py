@@ -10,7 +10,6 @@ import msgspec
 
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
-from kube.cli.clusters import list_running_clusters
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import output_option
 from kube.cli.flags.scheduler_config import read_scheduler_config
@@ -20,6 +19,7 @@ from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
+from kube.cluster.names import list_running_clusters
 from kube.why.answer import Answer
 from kube.why.answer import why as ask
 from kube.why.served_config import fetch_scheduler_config

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
@@ -21,7 +22,6 @@ _KILL_SECONDS: Final = 120.0
 """The seconds to wait for a container to exit after SIGKILL. A killed process can stay blocked on I/O, for
 example on an unreachable network disk.
 """
-_KILLED_EXIT_CODE: Final = 137
 _LOG: Final = get_logger(__name__)
 
 
@@ -95,7 +95,7 @@ class Container:
         """
         await self.kill()
         if not self.exited.is_set():
-            self.mark_exited(_KILLED_EXIT_CODE, "Error")
+            self.mark_exited(KILLED_EXIT_CODE, "Error")
 
     async def stop(self, seconds: float) -> None:
         """Sends the stop signal, then kills the container if it does not exit in time. Raises

@@ -3,14 +3,11 @@
 import inspect
 import traceback
 from collections.abc import Awaitable, Callable
-from typing import Any, Final
+from typing import Any
 
 from kube.base.callbacks import to_exception
 from kube.base.concurrency.host_tasks import call_async_host_function
 from kube.cri.programs.log import Stream
-
-TERMINATED_EXIT_CODE: Final = 143
-KILLED_EXIT_CODE: Final = 137
 
 PodFunction = Callable[[Any], Awaitable[object]]
 """A coroutine function that takes a ``kube.PodProgram``."""

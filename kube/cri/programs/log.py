@@ -23,6 +23,7 @@ class HostProgramContainerLog:
     """Keeps the output of one program. Implements ContainerLog."""
 
     def __init__(self, now: Callable[[], float]) -> None:
+        self.on_line: Callable[[bytes], None] = lambda _: None
         self._now = now
         self._lines: list[LogLine] = []
         self._start = 0
@@ -51,6 +52,7 @@ class HostProgramContainerLog:
         for start in range(0, len(text), MAX_LINE):
             part = text[start : start + MAX_LINE]
             self._lines.append(LogLine(self._now(), part, stream))
+            self.on_line(part)
             self._size += len(part) + _LINE_OVERHEAD_BYTES
         while self._size > MAX_LOG_BYTES:
             old = self._lines[: len(self._lines) // 8 + 1]

@@ -9,11 +9,11 @@ from typing import Any, Final
 
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import Process, start_process
+from kube.base.process.exit_codes import TERMINATED_EXIT_CODE
 from kube.base.process.pids import kill_group
 from kube.cri.interface import RESTART_POLICY, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import control
 from kube.cri.programs.api_access import build_launcher_prefix
-from kube.cri.programs.coroutines import TERMINATED_EXIT_CODE
 from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.log import Stream, copy_to_log
 from kube.cri.programs.network import PodNetwork

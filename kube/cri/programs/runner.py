@@ -9,14 +9,16 @@ from typing import Any
 from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs.api_access import build_launcher_prefix, write_kubeconfig
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
-from kube.cri.programs.coroutines import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE, PodFunction, run_to_exit_code
+from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.entry_points import build_rule_environment
 from kube.cri.programs.log import HostProgramContainerLog
 from kube.cri.programs.network import Address, PodNetwork
+from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.process_spec import resolve_command
 from kube.cri.programs.processes import HostProcesses
 from kube.cri.programs.rewriting import PortAndPathRewriter
@@ -39,7 +41,9 @@ class HostProgramRunner:
         *,
         network: PodNetwork | None = None,
         directories: PodDirectories | None = None,
+        prints_logs: bool = False,
     ) -> None:
+        self.output = ProgramOutput(prints_logs=prints_logs)
         self.network = network or PodNetwork()
         self.directories = directories or PodDirectories()
         self.pods: dict[str, ProgramPod] = {}
@@ -96,11 +100,25 @@ class HostProgramRunner:
             except OSError as error:
                 raise RuntimeServiceError(f"failed to prepare the program: {error}") from None
             on_failure.pop_all()
+        self._follow_output(sandbox, program)
         self._programs[program] = None
         pod.programs[container.name] = program
         program.task = self._tasks.start(work(), name=f"{sandbox.namespace}/{sandbox.name}/{container.name}")
         program.task.add_done_callback(lambda _: exited(self._clean_up_program(pod, program)))
         return program
+
+    def _follow_output(self, sandbox: PodSandboxConfig, program: ContainerProcessOrTask) -> None:
+        container = program.config
+        output = ContainerOutput(
+            self.output, sandbox.namespace, sandbox.name, container.name, container.image
+        )
+        if program.virtual_process is not None:  # a simulation has its own report of failures
+            program.log.on_line = output.print_line
+            return
+        program.log.on_line = output.add_line
+        program.resources.callback(
+            lambda: output.finish(0 if program.is_stopping else program.exit_code or 0)
+        )
 
     async def _prepare_work(
         self, rule: ImageRule, sandbox: PodSandboxConfig, pod: ProgramPod, program: ContainerProcessOrTask
@@ -204,3 +222,4 @@ class HostProgramRunner:
         self.directories.close()
         await self._processes.aclose()
         await self.network.aclose()
+        await self.output.aclose()

@@ -11,11 +11,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.pod import After, SimulatedContainer
 
-KILLED_EXIT_CODE: Final = 137
 OOM_KILLED: Final = "OOMKilled"
 """The termination reason of a container that exceeded its memory limit."""
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.version import VERSION
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import (
@@ -50,7 +51,7 @@ from kube.cri.simulated.behaviour import (
 from kube.cri.simulated.files import SimulatedFiles
 from kube.cri.simulated.images import full_image_name
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
-from kube.cri.simulated.processes import KILLED_EXIT_CODE, SimulatedProcesses
+from kube.cri.simulated.processes import SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
 from kube.cri.streaming import ContainerLog
 

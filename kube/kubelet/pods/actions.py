@@ -13,6 +13,7 @@ from msgspec import Struct
 from kube.api.helpers.restarts import RESTART_ALL_CONTAINERS, restart_action, should_restart
 from kube.api.types.core_v1 import Container, PodSpec
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, SandboxState
 from kube.kubelet.container import all_containers, ephemeral_containers, is_sidecar
 from kube.kubelet.containers.prober import ContainerProbeStatus
@@ -56,9 +57,6 @@ class PodActions(Struct, frozen=True):
     reset: bool = False
     """Whether to remove all containers and restart them in the same sandbox."""
 
-
-KILLED_EXIT_CODE: Final = 137
-"""The assumed exit code of a container that the kubelet kills."""
 
 NO_ACTIONS: Final = PodActions()
 POD_FINISHED_ACTIONS: Final = PodActions(finished=True)

@@ -3,7 +3,7 @@
 Semantics: pkg/kubelet/kuberuntime.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 from math import inf
 
@@ -50,12 +50,14 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         *,
         client: TypedClient,
         programs: HostProgramRunner | None = None,
+        on_started: Callable[[str, ContainerConfig], None] | None = None,
     ) -> None:
         """``programs`` is given if the runtime replaces images with programs."""
         super().__init__(node, volumes)
         self._unsupported = (
             None if programs is None else UnsupportedFieldReporter(programs, node, has_containers=True)
         )
+        self._on_started = on_started
         self._manager = manager
         self._hooks = hooks
         self._expander = LocalVolumeExpander(client, node)
@@ -162,6 +164,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
     async def start_container(self, container_id: str, config: ContainerConfig) -> None:
         with self._metrics.count_start_failures(config.annotations[CONTAINER_TYPE], "RunContainerError"):
             await self._runtime.start_container(container_id)
+        if self._on_started is not None:
+            self._on_started(container_id, config)
 
     def _find_hook_runner(self, _pod: Pod, _container_id: str) -> HandlerRunner:
         return self._hooks

@@ -16,12 +16,13 @@ from typing import TYPE_CHECKING, NoReturn
 
 from msgspec.structs import replace
 
+from kube.base.process.exit_codes import TERMINATED_EXIT_CODE
 from kube.base.sources import SourceError
 from kube.client.kubeconfig.in_cluster import find_pod_namespace
 from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.context import ContainerContext, MountedPaths
 from kube.cri.programs.control import CONTROL_VARIABLE, MOUNTS_VARIABLE, ControlClient
-from kube.cri.programs.coroutines import TERMINATED_EXIT_CODE, PodFunction, run_to_exit_code
+from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.log import Stream
 from kube.cri.programs.ports import LOOPBACK
 from kube.sdk.programs.entry_point import load_entry_point

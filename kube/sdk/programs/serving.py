@@ -121,13 +121,15 @@ async def _serve_asgi(
     calls: dict[Any, None] = {}
 
     async def call_app(scope: Any, receive: Any, send: Any) -> None:
-        async def send_unless_killed(message: Any) -> None:
+        async def send_lifespan(message: Any) -> None:
             if not is_killed():  # Starlette would report the cancellation of its lifespan as a failure
-                await send(message)
+                if message.get("message") and sys.exception() is None:
+                    logger.error("%s: %s", message["type"], message["message"])
+                await send({"type": message["type"]})  # uvicorn would log the message without the pod's name
 
         calls[task := asyncio.current_task()] = None
         try:
-            await app(scope, receive, send_unless_killed if scope["type"] == "lifespan" else send)
+            await app(scope, receive, send_lifespan if scope["type"] == "lifespan" else send)
         except asyncio.CancelledError:
             if not is_killed():  # uvicorn would log the cancellation as the application's error
                 raise
@@ -135,15 +137,20 @@ async def _serve_asgi(
             # An application without a lifespan raises an exception, and reports no failure.
             if scope["type"] != "lifespan" or server.lifespan.startup_failed or server.started:
                 logger.exception("the application has raised an exception")
-            raise
+            if scope["type"] != "http":
+                raise
+            await _respond_with_error(send)
         finally:
             del calls[task]
 
     server = _create_uvicorn_server(call_app, address)
     try:
-        with suppress(SystemExit):
-            await server.serve()
+        await server.serve()
         raise RuntimeError("the application has failed to start")
+    except SystemExit as error:  # uvicorn exits if it can't listen
+        raise RuntimeError(
+            f"the application has failed to start: {error.__context__ or 'see above'}"
+        ) from None
     except asyncio.CancelledError:
         if server.started and not is_killed():
             await server.shutdown()
@@ -155,6 +162,14 @@ async def _serve_asgi(
             connection.transport.abort()
         for task in calls:
             task.cancel()
+
+
+async def _respond_with_error(send: Any) -> None:
+    """Does what uvicorn would, which would also log the exception again, for each request and without the pod's name."""
+    headers = [(b"content-type", b"text/plain; charset=utf-8"), (b"connection", b"close")]
+    with suppress(RuntimeError):  # the response has begun
+        await send({"type": "http.response.start", "status": 500, "headers": headers})
+        await send({"type": "http.response.body", "body": b"Internal Server Error"})
 
 
 def _create_uvicorn_server(app: Any, address: tuple[str, int]) -> Any:

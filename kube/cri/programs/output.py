@@ -1,0 +1,108 @@
+"""Shows the user what programs write: their failures always, and every line on request."""
+
+import asyncio
+from collections import deque
+from functools import partial
+from math import inf
+from typing import Final
+
+from kube.base.cache import LruCache
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.logging import USER, get_logger
+from kube.base.recent_output import RECORDERS
+from kube.base.terminal import BackgroundStderr, to_printable
+
+_TRACEBACK: Final = b"Traceback (most recent call last):"
+_TRACEBACK_SECONDS: Final = 0.3
+"""How long to wait for the rest of a traceback, and for an exit that it explains."""
+_REPORTED_LINES: Final = 20
+_REPORTED_LINE_BYTES: Final = 500
+_REPEAT_SECONDS: Final = 600.0
+_MAX_REPORTS_PER_MINUTE: Final = 10
+
+
+class ProgramOutput:
+    """Serves all programs of a cluster."""
+
+    def __init__(self, *, prints_logs: bool = False) -> None:
+        self.terminal = BackgroundStderr() if prints_logs else None
+        self.followers = TaskOwner("logs of real containers")
+        self._reported: LruCache[object, float] = LruCache(1024)
+        self._report_times = deque([-inf] * _MAX_REPORTS_PER_MINUTE, maxlen=_MAX_REPORTS_PER_MINUTE)
+
+    def report_failure(self, key: object, message: str) -> None:
+        """Logs a failure, unless one with an equal key was logged recently, or too many others were."""
+        now = asyncio.get_running_loop().time()
+        if now < (self._reported.get(key) or -inf) or now - self._report_times[0] < 60:
+            return
+        self._reported[key] = now + _REPEAT_SECONDS
+        self._report_times.append(now)
+        what = "Further failures in this minute" if now - self._report_times[0] < 60 else "Repetitions"
+        log = partial(_log_error, f"{message}\n{what} are only in the pods' logs.")
+        if self.terminal is None:
+            log()
+        else:
+            self.terminal.submit(log, len(message))
+
+    async def aclose(self) -> None:
+        await self.followers.aclose()
+        if self.terminal is not None:
+            self.terminal.close()
+
+
+def _log_error(message: str) -> None:
+    get_logger(USER).error(message)
+
+
+class ContainerOutput:
+    """Follows one run of a container. Tracebacks are found in its text, so this works for processes too."""
+
+    def __init__(self, output: ProgramOutput, namespace: str, pod: str, container: str, image: str) -> None:
+        self._output = output
+        self._label = f"{namespace}/{pod}/{container}".removeprefix("default/")
+        self._workload = namespace, container, image
+        self._tail: deque[bytes] = deque(maxlen=_REPORTED_LINES)
+        self._traceback: deque[bytes] = deque(maxlen=_REPORTED_LINES)
+        self._is_in_traceback = False
+        self._timer: asyncio.TimerHandle | None = None
+
+    def print_line(self, line: bytes) -> None:
+        if self._output.terminal is not None:
+            self._output.terminal.write(f"{self._label} | {to_printable(line)}\n")
+
+    def add_line(self, line: bytes) -> None:
+        self.print_line(line)
+        for recorder in RECORDERS:
+            recorder.add(self._label, line)
+        line = line[:_REPORTED_LINE_BYTES]
+        self._tail.append(line)
+        if line.rstrip().endswith(_TRACEBACK):
+            self._traceback.append(line)
+            self._is_in_traceback = True
+            self._timer = self._timer or asyncio.get_running_loop().call_later(
+                _TRACEBACK_SECONDS, self._report_traceback
+            )
+        elif self._is_in_traceback:
+            self._traceback.append(line)
+            self._is_in_traceback = line.startswith(b" ")  # the exception's own line is not indented
+
+    def _report_traceback(self) -> None:
+        self._timer = None
+        self._report("has raised an exception", self._traceback)
+        self._traceback.clear()
+
+    def finish(self, failure: int) -> None:
+        """``failure`` is the exit code, or 0 if the container was asked to stop."""
+        if self._timer is not None:
+            self._timer.cancel()
+            if not failure:
+                self._report_traceback()
+        if failure:
+            self._report(f"has exited with the code {failure}", self._tail)
+
+    def _report(self, what: str, lines: deque[bytes]) -> None:
+        # Messages vary with times and requests, so the innermost frames identify a failure.
+        frames = tuple(each for each in lines if b' File "' in each)[-3:]
+        text = "".join(f"\n  {to_printable(each)}" for each in lines)
+        message = f"The container {self._label} {what}{':' if lines else '.'}{text}"
+        self._output.report_failure((self._workload, what, frames), message)

@@ -1,0 +1,47 @@
+"""Passes the logs of real containers to the cluster's ``ProgramOutput``."""
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
+from kube.cri.interface import ContainerConfig, RuntimeServiceError
+from kube.cri.node_runtime import NodeRuntime
+from kube.cri.programs.output import ContainerOutput
+from kube.cri.programs.references import RUNTIME as PROCESS
+from kube.cri.programs.runner import HostProgramRunner
+
+_LINES_PER_ITERATION: Final = 200
+
+
+def follow_container(
+    programs: HostProgramRunner, machine: NodeRuntime, container_id: str, config: ContainerConfig
+) -> None:
+    """Follows a program, and any other container if the logs are printed. The runner follows coroutines itself."""
+    rule = programs.find_image_rule(config.image)
+    if rule is not None and rule.run is not None and machine.runtime.name == PROCESS:
+        return
+    if rule is not None or programs.output.terminal is not None:
+        namespace, name, uid = (
+            config.labels[f"io.kubernetes.pod.{each}"] for each in ("namespace", "name", "uid")
+        )
+        output = ContainerOutput(programs.output, namespace, name, config.name, config.image)
+        programs.output.followers.start(_copy_log(machine, uid, container_id, output), name=name)
+
+
+async def _copy_log(machine: NodeRuntime, pod_uid: str, container_id: str, output: ContainerOutput) -> None:
+    with suppress(RuntimeServiceError, OSError):  # the container or its node is gone
+        log = machine.streams.container_log(container_id)
+        number = 0
+        while await log.wait_for_line(number):
+            output.add_line(log.read_line(number).text)
+            number += 1
+            if number % _LINES_PER_ITERATION == 0:
+                await asyncio.sleep(0)
+        for status in (await machine.runtime.pod_status(pod_uid)).containers:
+            if status.id == container_id:
+                was_stopped = (
+                    status.exit_code in (KILLED_EXIT_CODE, TERMINATED_EXIT_CODE)
+                    and status.reason != "OOMKilled"
+                )
+                output.finish(0 if was_stopped else status.exit_code)
