@@ -92,6 +92,13 @@ def wrap_conditions(source: bytes, wrappers: Iterable[tuple[Guard, str, str]]) -
     return b"".join(lines)
 
 
+def write_module(path: Path, source: bytes) -> None:
+    path.write_bytes(source)
+    # Python would reuse the bytecode of another version with the same size and second.
+    for cached in path.parent.glob(f"__pycache__/{path.stem}.*"):
+        cached.unlink()
+
+
 def run_git(*arguments: str) -> str:
     return subprocess.run(["git", *arguments], capture_output=True, text=True, check=True).stdout  # noqa: S603, S607  # a developer's tool
 
@@ -113,9 +120,9 @@ def run_tests(copy: Path, arguments: Sequence[str], timeout: float | None = None
     """Returns pytest's exit status, or None if it hangs."""
     command = [sys.executable, "-m", "pytest", "-q", *arguments]
     variables = {**os.environ, "PYTHONPATH": str(copy)}
-    with subprocess.Popen(
+    with subprocess.Popen(  # noqa: S603  # a developer's tool
         command, cwd=copy, env=variables, stdout=subprocess.DEVNULL, start_new_session=True
-    ) as process:  # a developer's tool
+    ) as process:
         try:
             return process.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -139,11 +146,11 @@ def find_covering_tests(
             for number, each in enumerate(guards)
             if each.path == path
         ]
-        (copy / path).write_bytes(wrap_conditions(path.read_bytes(), wrappers))
+        write_module(copy / path, wrap_conditions(path.read_bytes(), wrappers))
     (copy / "hits").touch()
     run_tests(copy, ["-p", "guard_recorder", "-n", "3", "--dist", "worksteal", *arguments])
     for path in paths:
-        shutil.copyfile(path, copy / path)
+        write_module(copy / path, path.read_bytes())
     if not (copy / "passed").exists():
         sys.exit("No test has passed: check the arguments after --tests.")
     seconds = {test: float(value) for value, test in _read_pairs(copy / "passed")}
@@ -168,9 +175,9 @@ def judge(copy: Path, guard: Guard, tests: dict[str, float], budget: float) -> s
             chosen.append(test)
             spent += tests[test] + 0.1
     wrapper = guard, "((", f"), {guard.replacement})[1]"
-    (copy / guard.path).write_bytes(wrap_conditions(guard.path.read_bytes(), [wrapper]))
+    write_module(copy / guard.path, wrap_conditions(guard.path.read_bytes(), [wrapper]))
     status = run_tests(copy, ["-x", *chosen], 30 + 3 * spent)
-    shutil.copyfile(guard.path, copy / guard.path)
+    write_module(copy / guard.path, guard.path.read_bytes())
     outcomes = {0: f"SURVIVED {len(chosen)} of {len(tests)} tests", 1: "caught", None: "caught by a hang"}
     return outcomes.get(status, f"NOT CHECKED, pytest exited with {status}")
 

@@ -64,6 +64,7 @@ def test_other_values_stay_and_only_hosts_are_remembered(rewriter):
     [
         (["--url=http://web/?a=b", "db"], ["--url=http://LOCAL:81/?a=b", "db"]),
         (["psql", "-h", "db", "-U", "db"], ["psql", "-h", "FIXED", "-U", "db"]),
+        (["-h ", " db"], ["-h ", " FIXED"]),
         (["--db-host=db", "web", "3"], ["--db-host=FIXED", "web", "3"]),
         (
             ["until nc -z db 5432; do wget 'web:80/a'; done"],
