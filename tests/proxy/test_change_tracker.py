@@ -33,6 +33,15 @@ def test_slices_add_up_and_an_address_in_two_belongs_to_the_pod_that_runs(tracke
         assert addresses(tracker.pop_changes()) == []
 
 
+def test_a_new_zone_changes_the_endpoints(tracker) -> None:
+    hinted = endpoint("10.0.0.1", zones=("east",)), endpoint("10.0.0.2", zones=("west",))
+    tracker.endpoint_slice_changed(None, endpoint_slice(*hinted))
+    tracker.pop_changes()
+    for zone, ip in (("east", "10.0.0.1"), ("west", "10.0.0.2")):
+        tracker.on_zone_changed(zone)
+        assert addresses(tracker.pop_changes()) == [ip]
+
+
 def test_only_what_matters_is_a_change(tracker) -> None:
     piece = endpoint_slice(endpoint("10.0.0.1"), endpoint("10.0.0.2", ready=False))
     tracker.endpoint_slice_changed(None, piece)

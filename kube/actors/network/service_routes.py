@@ -11,12 +11,10 @@ from kube.dns.index import ClusterDNSIndex
 from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.endpoints import Address
-from kube.proxy.service_port import IPV4, IPV6, ServicePortName
-from kube.proxy.virtual_server import VirtualServer
+from kube.proxy.server_index import NODES, VirtualServerIndex
+from kube.proxy.service_port import IPV4, IPV6
 
 DOMAIN: Final = "cluster.local"
-NODES: Final = ""
-"""The name that stands for all nodes, whose ports are the Services' node ports."""
 
 
 class Route(NamedTuple):
@@ -30,33 +28,24 @@ class ServiceRoutes:
     def __init__(self) -> None:
         self.index = ClusterDNSIndex()
         self._zone = Zone(self.index, DOMAIN)
-        self._trackers = (ChangeTracker(IPV4), ChangeTracker(IPV6))
-        self._servers: dict[tuple[str, ServicePortName], VirtualServer] = {}
-        self._servers_by_address: dict[Address, VirtualServer] = {}
+        self._servers = {ChangeTracker(family): VirtualServerIndex() for family in (IPV4, IPV6)}
 
     def on_service_changed(self, old: Service | None, new: Service | None) -> None:
         self.index.on_service_changed(old, new)
         if new is not None:  # the client's node is unknown
             new = replace(new, spec=replace(new.spec, internal_traffic_policy="Cluster"))
-        for tracker in self._trackers:
+        for tracker in self._servers:
             tracker.on_service_changed(old, new)
         self._apply_changes()
 
     def on_endpoint_slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
         self.index.endpoint_slice_changed(old, new)
-        for tracker in self._trackers:
+        for tracker in self._servers:
             tracker.endpoint_slice_changed(old, new)
 
     def _apply_changes(self) -> None:
-        for tracker in self._trackers:
-            for name, server in tracker.pop_changes().items():
-                if (old := self._servers.pop((tracker.family, name), None)) is not None:
-                    for address in _list_addresses(old):
-                        if self._servers_by_address.get(address) is old:
-                            del self._servers_by_address[address]
-                if server is not None and name.protocol == "TCP":
-                    self._servers[tracker.family, name] = server
-                    self._servers_by_address |= dict.fromkeys(_list_addresses(server), server)
+        for tracker, servers in self._servers.items():
+            servers.apply(tracker.pop_changes())
 
     def qualify_name(self, name: str, namespace: str) -> str | None:
         """Applies a pod's DNS search path. Returns None for a name outside of the cluster. The name need not
@@ -106,8 +95,9 @@ class ServiceRoutes:
         """``name`` is fully qualified, an IP address, or ``NODES``."""
         self._apply_changes()
         ips = self.resolve(name)
-        if ips and (server := self._servers_by_address.get((ips[0], port))) is not None:
-            return Route(server.cluster, server.port.affinity_seconds)
+        for servers in self._servers.values():
+            if ips and (server := servers.find((ips[0], port))) is not None:
+                return Route(server.cluster, server.port.affinity_seconds)
         if name == NODES:
             return Route(error=f"no Service has the nodePort {port}")
         key = get_service_key(name)
@@ -139,10 +129,3 @@ def get_service_key(name: str) -> tuple[str, str] | None:
         case [*_, service, namespace, "svc", _, _]:
             return namespace, service
     return None
-
-
-def _list_addresses(server: VirtualServer) -> list[Address]:
-    addresses = [(server.port.cluster_ip, server.port.port)]
-    if server.port.node_port:
-        addresses.append((NODES, server.port.node_port))
-    return addresses

@@ -6,9 +6,9 @@ from typing import Any
 
 from kube.api.types.core_v1 import Service
 from kube.proxy.change_tracker import ChangeTracker
+from kube.proxy.server_index import NODES, VirtualServerIndex
 from kube.proxy.service_port import IPV4, ServicePortName
 from kube.proxy.userspace.balancer import EndpointBalancer, build_frontends
-from kube.proxy.virtual_server import VirtualServer
 from kube.simulation.network.hosts import Address
 from kube.simulation.network.tcp import PacketLostError, build_os_error
 
@@ -19,8 +19,7 @@ class NodeRoutes:
         self._rng = rng
         self._used: set[ServicePortName] = set()
         self._balancers: dict[ServicePortName, EndpointBalancer] = {}
-        self._servers: dict[Address, tuple[ServicePortName, VirtualServer]] = {}
-        """The Service port at each address. The IP of a node port is ""."""
+        self._index = VirtualServerIndex()
 
     def track_change(self, old: Any, new: Any) -> None:
         """Notes a change of a Service or an EndpointSlice, which takes effect at the next ``sync``."""
@@ -32,40 +31,33 @@ class NodeRoutes:
     def sync(self) -> list[tuple[ServicePortName, Address]]:
         """Applies the changes. Returns the endpoints that were removed from Services that this node has used."""
         changes = self.tracker.pop_changes()
-        before = dict(self._servers.values()) if changes else {}
+        before = self._index.servers
         removed = []
-        if changes:
-            self._servers = {
-                address: each for address, each in self._servers.items() if each[0] not in changes
-            }
         for name, server in changes.items():
             if server is None or name.protocol != "TCP":
                 self._balancers.pop(name, None)
                 continue
             if name in before and name in self._used:
                 removed += [(name, each) for each in before[name].cluster if each not in server.cluster]
-            port = server.port
-            self._balancers.setdefault(
-                name, EndpointBalancer(self._rng)
-            ).affinity_seconds = port.affinity_seconds
-            for ip in (port.cluster_ip, *port.external_ips, *port.load_balancer_ips):
-                self._servers[ip, port.port] = name, server
-            if port.node_port:
-                self._servers["", port.node_port] = name, server
+            balancer = self._balancers.setdefault(name, EndpointBalancer(self._rng))
+            balancer.affinity_seconds = server.port.affinity_seconds
+        self._index.apply(changes)
         return removed
 
     def has_endpoints(self, address: Address) -> bool:
-        return address in self._servers and self._servers[address][1].has_endpoints
+        server = self._index.find(address)
+        return server is not None and server.has_endpoints
 
     def choose_endpoint(self, client: str, address: Address, now: float) -> Address | None:
         """Returns None if no Service has the address. Raises OSError or PacketLostError if no endpoint can be used."""
-        if address not in self._servers:
+        name = self._index.names.get(address)
+        if name is None:
             return None
-        name, server = self._servers[address]
+        server = self._index.servers[name]
         self._used.add(name)
         if not server.has_endpoints:
             raise build_os_error(errno.ECONNREFUSED, f"Service {name.service} has no ready endpoints")
-        frontend = build_frontends(server, ("",)).get(("TCP", *address))
+        frontend = build_frontends(server, (NODES,)).get(("TCP", *address))
         if frontend is None or not frontend.accepts(client):
             raise PacketLostError(
                 f"the traffic policy or the source ranges of Service {name.service} exclude the client"
