@@ -137,7 +137,7 @@ class ApiRequestInterceptor:
         self.requests = RequestLog()
         self.watches: dict[InterceptedWatch, None] = {}
         self.pod_traffic: Any = None
-        """The ``testbench.faults.Traffic`` of a cluster that runs programs on virtual time."""
+        """The ``testbench.faults.Traffic`` of a cluster that runs programs."""
         self.faults: FaultInjector | None = None
         """The fault injector, or None while no faults are configured."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners import LoopbackServiceNetwork
+from kube.actors.network.service_listeners.faults import LocalNodes
+from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer
@@ -21,6 +22,7 @@ from kube.cluster.volume_files import record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.network import Address, PodNetwork, check_address
+from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.volumes.host_programs import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
@@ -61,9 +63,14 @@ class ClusterPrograms:
         # The virtual-time loop has its own network, in a layer that this one can't import.
         if create := getattr(asyncio.get_running_loop(), "create_pod_network", None):
             network = create(self._system, self._api.reader, nodes)
-            self._api.loopback.interceptor.pod_traffic = network.faults
-            return cast("PodNetwork", network)
-        return LoopbackServiceNetwork(self._system, self._api.reader, self.real_nodes, lambda: self._api.url)
+        else:
+            rules = self._config.image_rules
+            local = LocalNodes(nodes, self.real_nodes, partial(has_rule, rules))
+            network = LoopbackServiceNetwork(self._system, self._api.reader, local, lambda: self._api.url)
+            if rules:  # adding a fault can't wait for the lists of pods and nodes
+                network.ensure_watching()
+        self._api.loopback.interceptor.pod_traffic = network.faults
+        return cast("PodNetwork", network)
 
     async def resolve_address(self, name: str, port: int) -> Address:
         check_address(name, port)

@@ -67,11 +67,13 @@ class BlockingFaults(BlockingProxy):
     add = _blocking_rule_method(Faults.add)
     break_watches = _blocking_rule_method(Faults.break_watches)
     delay = _blocking_rule_method(Faults.delay)
+    delay_traffic = _blocking_rule_method(Faults.delay_traffic)
     delay_watches = _blocking_rule_method(Faults.delay_watches)
     drop = _blocking_rule_method(Faults.drop)
     expire_watches = _blocking_rule_method(Faults.expire_watches)
     fail = _blocking_rule_method(Faults.fail)
     lose_answer = _blocking_rule_method(Faults.lose_answer)
+    partition = _blocking_rule_method(Faults.partition)
 
     def __iter__(self) -> Iterator[BlockingRule]:
         return (BlockingRule(rule, self._thread) for rule in self._call("__iter__"))
@@ -79,6 +81,10 @@ class BlockingFaults(BlockingProxy):
     def clear(self) -> None:
         """Removes all rules."""
         self._call("clear")
+
+    def heal(self) -> None:
+        """Removes the rules of ``partition`` and ``delay_traffic``."""
+        self._call("heal")
 
 
 class KubeServer(BlockingProxy):

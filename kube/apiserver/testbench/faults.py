@@ -1,6 +1,7 @@
 """The active fault injection rules of a cluster."""
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import ExitStack
 from functools import partial
 from itertools import count
 from math import inf
@@ -74,16 +75,17 @@ class Rule:
 
 
 class Traffic(Protocol):
-    """The traffic between the pods of a cluster on virtual time."""
+    """The traffic between the pods of a cluster."""
 
     def add(self, rule: Rule, first: str, second: str | None) -> None:
-        """Delays the traffic by the rule's seconds, or drops it if the rule has none. Raises ValueError."""
+        """Delays the traffic by the rule's seconds, or drops it if the rule has none. Raises ValueError or RuntimeError."""
 
-    def remove(self, rule: Rule) -> None: ...
+    def remove(self, rule: Rule) -> None:
+        """Ends the fault. Then raises RuntimeError if it has missed traffic, or affected too much."""
 
 
 class Faults:
-    """Injects faults into the API, and on virtual time into the traffic between pods.
+    """Injects faults into the API, and into the traffic between pods.
 
     Each method adds a rule and returns it, or raises ValueError for an unknown
     resource, verb or keyword.
@@ -143,7 +145,8 @@ class Faults:
         ``"pod/NAME"``, ``"node/NAME"``, ``"zone/NAME"``, a label selector such as ``"app=web"``, or ``"test"``
         for the test's own connections.
 
-        Raises RuntimeError unless the cluster runs ``programs`` on virtual time.
+        Raises RuntimeError if the fault can't be applied, as on real nodes. If that turns out only later, removing
+        the rule raises it.
         """
         return self._add_traffic_rule(RuleSpec(action="partition"), first, second)
 
@@ -154,15 +157,13 @@ class Faults:
 
     def heal(self) -> None:
         """Removes the rules of ``partition`` and ``delay_traffic``."""
-        for id_ in tuple(self._traffic_rules):
-            self._remove_traffic_rule(id_)
+        remove_all(rule for rule, _ in self._traffic_rules.values())
 
     def _add_traffic_rule(self, spec: RuleSpec, first: str, second: str | None) -> Rule:
         traffic: Traffic | None = self._interceptor.pod_traffic
         if traffic is None:
             raise RuntimeError(
-                "faults between pods need a running cluster with programs on virtual time: "
-                "use @pytest.mark.kube_simulation(programs=...), or kube.simulation.run"
+                "faults between pods need a running cluster with programs: pass programs=, and use the default nodes"
             )
         rule = Rule(next(self._ids), spec, self._remove_traffic_rule)
         traffic.add(rule, first, second)
@@ -192,8 +193,7 @@ class Faults:
 
     def clear(self) -> None:
         """Remove all rules."""
-        for rule in self:
-            rule.remove()
+        remove_all(self)
 
     def _unregister_rule(self, id_: int) -> None:
         self._rules.pop(id_, None)
@@ -223,6 +223,13 @@ class Faults:
                     self._clock.sleep,
                 )
         return await send_with_injected_fault(InjectedRequestFault(delay=delay), send, self._clock.sleep)
+
+
+def remove_all(rules: Iterable[Rule]) -> None:
+    """Removes the rules in order, even if one of them raises."""
+    with ExitStack() as removals:
+        for rule in reversed(tuple(rules)):
+            removals.callback(rule.remove)
 
 
 async def _build_error(spec: RuleSpec, call: InterceptedCall) -> ApiError:

@@ -21,7 +21,7 @@ from kube.apiserver.http.deadlines import suspend_write_timeout
 from kube.apiserver.http.messages import HandlerResponse, HttpResponse, first_query_value, text_response
 from kube.apiserver.interception import ApiRequestInterceptor, Route
 from kube.apiserver.request_log import LoggedRequest
-from kube.apiserver.testbench.faults import Faults, Rule
+from kube.apiserver.testbench.faults import Faults, Rule, remove_all
 from kube.apiserver.testbench.settling import wait_until_requests_settle
 
 PREFIX: Final = "/testbench/"
@@ -56,8 +56,10 @@ def build_routes(
 
     async def remove_rules(query: dict[str, str], _: bytes) -> object:
         found = find_rules(query)
-        for rule in found:
-            rule.remove()
+        try:
+            remove_all(found)
+        except RuntimeError as error:
+            raise ApiError(409, errors.CONFLICT, str(error)) from None
         return [_rule_to_dict(rule) for rule in found]
 
     async def list_requests(query: dict[str, str], _: bytes) -> object:

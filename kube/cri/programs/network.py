@@ -48,7 +48,8 @@ class PodNetwork:
             self._pods_by_ip[ip].remove(pod)
             if not self._pods_by_ip[ip]:
                 del self._pods_by_ip[ip]
-        self._fixed_ports = {port: owner for port, owner in self._fixed_ports.items() if owner is not pod}
+        for port in [port for port, owner in self._fixed_ports.items() if owner is pod]:
+            del self._fixed_ports[port]
         while pod.host_ports:
             self._ports.release(pod.host_ports.popitem()[1])
 

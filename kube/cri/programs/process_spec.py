@@ -76,7 +76,8 @@ class ProcessSpec:
         hosts = {}
         for name in sorted(references & variables.keys() - {"KUBERNETES_SERVICE_HOST"}):
             service = name.removesuffix("_SERVICE_HOST")
-            if service != name and not any(each.startswith(f"{service}_SERVICE_PORT") for each in references):
+            port_prefixes = f"{service}_SERVICE_PORT", f"{service}_PORT_"
+            if service != name and not any(each.startswith(port_prefixes) for each in references):
                 try:
                     hosts[name] = self._peer_directory.link_host(service.lower().replace("_", "-"))
                 except LookupError as error:

@@ -8,15 +8,19 @@ import sys
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Any, Final, cast
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
+from kube.proxy.userspace.delay_line import MAX_HELD_BYTES, RETRY_SECONDS, DelayLine, GetDelay
 
 CONNECT_SECONDS: Final = 2.0
 BACKLOG: Final = 1024
 _DRAIN_SECONDS: Final = 1.0
+_SYN_TIMEOUT_SECONDS: Final = 127.0
+"""How long Linux tries to connect."""
 _NO_LINGER: Final = struct.pack("HH" if os.name == "nt" else "ii", 1, 0)
 
 EndpointChooser = Callable[[str], Iterable[Address]]
@@ -35,9 +39,13 @@ class _Side(asyncio.Protocol):
         self.closed = asyncio.Event()
         self.is_backlogged = False
         self.resumptions = 0
+        self.is_at_eof = False
+        self.has_forwarded_eof = False
+        self.delay_line: DelayLine | None = None
+        """If set, everything that this side receives passes through it."""
+        self.max_early_bytes = 0
         self._on_connected = on_connected
-        self._early_data: list[bytes] = []
-        self._is_at_eof = False
+        self._early_data = bytearray()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
@@ -51,30 +59,63 @@ class _Side(asyncio.Protocol):
             peer.reset()
             return
         if self._early_data:
-            self.transport.resume_reading()
-        while self._early_data:
-            self.data_received(self._early_data.pop(0))
-        if self._is_at_eof:
+            self.resume_reading()
+            self.data_received(bytes(self._early_data))
+            self._early_data.clear()
+        if self.is_at_eof:
             self.eof_received()
 
     def data_received(self, data: bytes) -> None:
         if self.peer is None:
-            self._early_data.append(data)
-            self.transport.pause_reading()
+            self._early_data += data
+            if len(self._early_data) > self.max_early_bytes:
+                self.transport.pause_reading()
+        elif self.delay_line is not None:
+            self.delay_line.send(partial(self.peer.write, data), len(data))
+            if self.delay_line.is_full:
+                self.transport.pause_reading()
         elif not self.peer.transport.is_closing():
             self.peer.transport.write(data)
 
+    def write(self, data: bytes) -> None:
+        if not self.transport.is_closing():
+            self.transport.write(data)
+
+    def pass_on(self, deliver: Callable[[], None]) -> None:
+        """Calls ``deliver`` when a packet that this side receives now would reach its peer."""
+        if self.delay_line is None:
+            deliver()
+        else:
+            self.delay_line.send(deliver)
+
     def eof_received(self) -> bool:
-        self._is_at_eof = True
-        if self.peer is None or self.peer.transport.is_closing():
-            return True
-        if self.peer._is_at_eof:  # noqa: SLF001  # the same class
-            return False
+        self.is_at_eof = True
+        if self.peer is not None:
+            self.pass_on(self._forward_eof)
+        return True
+
+    def _forward_eof(self) -> None:
+        assert self.peer is not None
+        self.has_forwarded_eof = True
+        if self.peer.transport.is_closing():
+            return
+        if self.peer.has_forwarded_eof:
+            self.transport.close()
+            self.peer.transport.close()
+            return
         try:
             self.peer.transport.write_eof()
         except OSError:
             self.reset()
-        return True
+
+    def resume_reading(self) -> None:
+        """Does nothing while there is no room for more data."""
+        if self.is_at_eof or self.transport.is_closing():
+            return
+        if self.peer is not None and self.peer.is_backlogged:
+            return
+        if self.delay_line is None or not self.delay_line.is_full:
+            self.transport.resume_reading()
 
     def pause_writing(self) -> None:
         self.is_backlogged = True
@@ -84,15 +125,13 @@ class _Side(asyncio.Protocol):
     def resume_writing(self) -> None:
         self.is_backlogged = False
         self.resumptions += 1
-        if self.peer is not None and not self.peer.transport.is_closing():
-            self.peer.transport.resume_reading()
+        if self.peer is not None:
+            self.peer.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed.set()
-        if self.peer is not None and exc is None:
-            self.peer.transport.close()
-        elif self.peer is not None:
-            self.peer.reset()
+        if self.peer is not None:
+            self.pass_on(self.peer.transport.close if exc is None else self.peer.reset)
 
     def reset(self) -> None:
         if not self.closed.is_set():
@@ -115,6 +154,42 @@ class ForwardedConnection:
         self.client_ip = client_ip
         self._client = client
         self._drain_timer: asyncio.TimerHandle | None = None
+        self._get_delay: GetDelay | None = None
+
+    def delay_by(self, get_delay: GetDelay) -> None:
+        """Delays both directions from now on. Only the first call has an effect."""
+        if self._get_delay is None:
+            self._get_delay = get_delay
+            if self._client.peer is not None:
+                self._add_delay_lines(self._client.peer, get_delay)
+
+    def _add_delay_lines(self, server: _Side, get_delay: GetDelay) -> None:
+        for side in (self._client, server):
+            side.delay_line = DelayLine(get_delay, side.resume_reading)
+
+    def _pair_with(self, server: _Side) -> None:
+        if self._get_delay is not None:
+            self._add_delay_lines(server, self._get_delay)
+        self._client.pair_with(server)
+
+    async def wait_for_handshake(self) -> bool:
+        """Waits as long as connecting would take with the delay. Returns False if it would have failed.
+
+        The kernel has accepted the connection already. If the client gives up during a partition, its request
+        must still never arrive.
+        """
+        assert self._get_delay is not None
+        client = self._client
+        client.max_early_bytes = MAX_HELD_BYTES  # an EOF is seen only after the data before it
+        client.resume_reading()
+        for _ in range(round(_SYN_TIMEOUT_SECONDS / RETRY_SECONDS)):
+            if (delay := self._get_delay()) < inf:
+                await asyncio.sleep(2 * delay)
+                return True
+            await asyncio.sleep(RETRY_SECONDS)
+            if client.is_at_eof or client.closed.is_set():
+                break
+        return False
 
     async def forward_to(self, network: SocketFactory, endpoint: Address) -> bool:
         """Forwards data until the connection ends. Returns False if the endpoint can't be reached."""
@@ -139,7 +214,7 @@ class ForwardedConnection:
             opened.close()
             raise
         try:
-            _, server = await loop.create_connection(partial(_Side, self._client.pair_with), sock=opened)
+            _, server = await loop.create_connection(partial(_Side, self._pair_with), sock=opened)
         finally:
             # uvloop owns the descriptor now, but leaves it in the socket object if the connection ends early.
             if type(loop).__module__.startswith("uvloop"):
@@ -147,21 +222,36 @@ class ForwardedConnection:
         return server
 
     def reset(self) -> None:
-        """Resets the sockets that are still open."""
+        """Resets the connection to an endpoint that was killed. The client learns of it after the delay."""
+        server = self._client.peer
+        if server is None:
+            self._client.reset()
+        else:
+            server.pass_on(self._client.reset)
+            server.reset()
+
+    def abort(self) -> None:
+        """Resets the sockets that are still open, and discards delayed data."""
         if self._drain_timer is not None:
             self._drain_timer.cancel()
-        self._client.reset()
-        if self._client.peer is not None:
-            self._client.peer.reset()
+        for side in (self._client, self._client.peer):
+            if side is not None:
+                if side.delay_line is not None:
+                    side.delay_line.close()
+                    side.delay_line = None
+                side.reset()
 
     def drain_and_close(self, resumptions: int = -1) -> None:
         """Closes the connection to an endpoint that has exited, once a slow client has caught up with it."""
         client = self._client
+        server = client.peer or client
+        if server.delay_line is not None and server.delay_line.held_bytes:
+            resumptions = -1  # more data may wait in the socket
         if client.is_backlogged or client.resumptions != resumptions:
             loop = asyncio.get_running_loop()
             self._drain_timer = loop.call_later(_DRAIN_SECONDS, self.drain_and_close, client.resumptions)
         else:
-            client.transport.close()
+            server.pass_on(client.transport.close)
 
 
 class TcpAcceptor:
@@ -214,7 +304,7 @@ class TcpAcceptor:
             client.transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection = ForwardedConnection(client, address[0])
         task = self._tasks.start(self._forward(connection), name="connection")
-        task.add_done_callback(lambda _: connection.reset())
+        task.add_done_callback(lambda _: connection.abort())
 
 
 class TcpListener(TcpAcceptor):

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from kube.actors.network.fault_sides import get_zone
 from kube.actors.network.service_routes import ServiceRoutes
-from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
+from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
@@ -50,7 +51,7 @@ class ClusterObjects:
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
 
     def get_zone(self, node: str) -> str:
-        return self.nodes[node].metadata.labels.get(ZONE_LABEL, "") if node in self.nodes else ""
+        return get_zone(self, node)
 
     def look_up(self, name: str, namespace: str) -> tuple[list[str], str]:
         """Resolves a name with a pod's search domains. Returns its addresses, or the outside name that it points to."""

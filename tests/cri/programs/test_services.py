@@ -102,11 +102,24 @@ def is_listening(address):
         return probe.connect_ex(address) == 0
 
 
-async def test_the_listener_closes_with_its_service_and_its_last_user(cluster):
-    address = await cluster.address("web", 80)
-    await cluster.client.delete("service/web")
-    await cluster.client.delete("pod/web")
-    await until(lambda: not is_listening(address), pause=0.01)
+async def test_the_hosts_listener_closes_with_its_service_and_a_pods_with_the_pod():
+    found = asyncio.Future()
+
+    async def call(pod):
+        found.set_result(await pod.address("web", 80))
+        await idle(pod)
+
+    manifests = [build_service(), build_pod(), build_pod("caller", image="caller")]
+    async with Cluster(programs={**PROGRAMS, "caller": call}, manifests=manifests) as cluster:
+        of_pod, of_host = await found, await cluster.address("web", 80)
+        await cluster.client.delete("service/web")
+        await until(lambda: not is_listening(of_host), pause=0.01)
+        await cluster.client.apply(build_service())
+        of_host = await cluster.address("web", 80)
+        assert await ask_name(of_pod) == "web"
+        await cluster.client.delete("pod/caller")
+        await until(lambda: not is_listening(of_pod), pause=0.01)
+        assert await ask_name(of_host) == "web"
 
 
 @pytest.mark.long
@@ -125,7 +138,7 @@ async def test_a_pod_gets_an_address_before_the_service_exists(caplog):
             await ask_name(address)
         assert "there is no Service web in the namespace default" in caplog.text
         await cluster.client.apply(build_service())
-        assert await cluster.address("web", 80) == address
+        assert await ask_name(await cluster.address("web", 80)) == "web"
         assert await ask_name(address) == "web"
 
 

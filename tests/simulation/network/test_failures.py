@@ -185,7 +185,7 @@ async def test_a_fault_that_would_affect_nothing_is_refused(kube_cluster):
     assert list(kube_cluster.faults) == []
 
 
-async def test_a_partition_is_refused_on_real_time():
+async def test_a_partition_is_refused_without_programs():
     async with Cluster() as cluster:
-        with pytest.raises(RuntimeError, match="kube_simulation"):
+        with pytest.raises(RuntimeError, match="programs="):
             cluster.faults.partition("test")

@@ -1,0 +1,108 @@
+"""The listening sockets. All connections come from 127.0.0.1, so only the socket can identify their client."""
+
+import errno
+import random
+import socket
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, NamedTuple
+
+from kube.actors.network.service_listeners.view import HOST_PROGRAM, ClusterView, Peer
+from kube.actors.network.service_routes import get_service_key
+from kube.base.concurrency.tasks import TaskOwner
+from kube.cri.programs.network import Address
+from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.running import ProgramPod
+from kube.proxy.server_index import NODES
+from kube.proxy.userspace.balancer import EndpointBalancer
+from kube.proxy.userspace.tcp import BACKLOG, ForwardedConnection, TcpAcceptor
+
+Forward = Callable[["Listener", ForwardedConnection], Coroutine[Any, Any, None]]
+
+
+class ListenerKey(NamedTuple):
+    name: str
+    port: int
+    owner: str | None = HOST_PROGRAM.uid
+    """The UID of the only client, or None if pods share the listener."""
+    ip: str = ""
+    """If set, the listener has this address and the Service's own port number. Otherwise it has a free port."""
+
+
+class Listener:
+    """It listens at once, so that no cancellation can leave it half open."""
+
+    def __init__(
+        self, key: ListenerKey, address: Address, forward: Forward, rng: random.Random, tasks: TaskOwner
+    ) -> None:
+        self._socket = socket.create_server(address, backlog=BACKLOG)
+        self.key = key
+        self.address: Address = self._socket.getsockname()
+        self.balancer = EndpointBalancer(rng)
+        self.clients: frozenset[Peer] = frozenset()
+        """The clients that were given the address."""
+        self.last_error = ""
+        self.is_used = False
+        """Whether a lookup or a connection has waited for its endpoints."""
+        self._acceptor = TcpAcceptor(partial(forward, self), tasks)
+        self._starting = tasks.start(self._acceptor.start_accepting(self._socket), name="listen")
+
+    def close(self) -> None:
+        self._starting.cancel()
+        self._acceptor.close()
+        if not self._acceptor.owns_socket:
+            self._socket.close()
+
+
+class Listeners:
+    """A pod's listener stays open as long as the pod, and one of the host program as long as its Service."""
+
+    def __init__(self, view: ClusterView, forward: Forward, rng: random.Random, tasks: TaskOwner) -> None:
+        self.by_key: dict[ListenerKey, Listener] = {}
+        self.by_address: dict[Address, Listener] = {}
+        self._view = view
+        self._forward = forward
+        self._rng = rng
+        self._tasks = tasks
+
+    def ensure(self, pod: ProgramPod | None, key: ListenerKey, address: Address = (LOOPBACK, 0)) -> Listener:
+        """Raises OSError."""
+        if self._tasks.closed:
+            raise RuntimeError("the cluster is not running")
+        if pod is not None and pod.is_removed:
+            raise OSError(errno.ENETDOWN, "the pod has been removed")
+        return self.add_clients({HOST_PROGRAM if pod is None else Peer.from_program(pod)}, key, address)
+
+    def add_clients(self, clients: set[Peer], key: ListenerKey, address: Address) -> Listener:
+        """Opens the listener if necessary. Raises OSError."""
+        listener = self.by_key.get(key)
+        if listener is None:
+            listener = Listener(key, address, self._forward, self._rng, self._tasks)
+            self.by_key[key] = listener
+            self.by_address[listener.address] = listener
+        listener.clients |= clients
+        return listener
+
+    def close(self, key: ListenerKey) -> None:
+        listener = self.by_key.pop(key)
+        del self.by_address[listener.address]
+        listener.close()
+
+    def remove_client(self, client: Peer) -> None:
+        for listener in [each for each in self.by_key.values() if client in each.clients]:
+            if len(listener.clients) == 1:
+                self.close(listener.key)
+            else:
+                listener.clients -= {client}
+
+    def close_orphans(self) -> None:
+        """Closes the host program's listeners for Services and pods that are gone."""
+        for key in tuple(self.by_key):
+            if key.owner == HOST_PROGRAM.uid and not self._exists(key.name):
+                self.close(key)
+
+    def _exists(self, name: str) -> bool:
+        routes = self._view.routes
+        if service := get_service_key(name):
+            return service in routes.index.services
+        return name == NODES or any(map(self._view.has_ip, routes.resolve(name)))

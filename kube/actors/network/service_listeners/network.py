@@ -1,0 +1,200 @@
+"""The pod network with Service listeners, and the actor that keeps it up to date."""
+
+import asyncio
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from kube.actors.network.service_listeners.faults import Flow, ListenerFaults, LocalNodes
+from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
+from kube.actors.network.service_listeners.lookups import Resolver
+from kube.actors.network.service_listeners.peers import PeerLinks
+from kube.actors.network.service_listeners.relay import Relay
+from kube.actors.network.service_listeners.view import KINDS, ClusterView, Peer
+from kube.actors.network.service_routes import DOMAIN
+from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
+from kube.actors.runtime.actor import Actor
+from kube.actors.runtime.mailbox import MailboxSpec
+from kube.actors.runtime.system import ActorSystem
+from kube.api.types.core_v1 import Node, Pod, Service
+from kube.api.types.networking_v1 import NetworkPolicy
+from kube.apimachinery.labels import matches_if_selector_is_valid
+from kube.base.concurrency.tasks import TaskOwner
+from kube.client.typed import TypedClient
+from kube.cri.programs.network import Address, PodNetwork, to_pod_port
+from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.running import ProgramPod
+from kube.proxy.server_index import NODES
+
+NAME: Final = "service-routes"
+_BIND_POLL_SECONDS: Final = (0.02, 1.0)
+"""The first and the longest pause between checks whether a server has bound its port."""
+SHARING_THRESHOLD: Final = 64
+"""With this many listeners, further pods share those for the variables of Services. Each pod gets variables for
+all Services and seldom uses them, and macOS allows only 256 open files by default.
+"""
+
+
+class ServiceListenerActor(Actor[ObjectChanged]):
+    """The listeners' mailbox. They outlive a restart of the actor, because programs keep their addresses."""
+
+    mailbox = MailboxSpec(capacity=8192)
+
+    def __init__(self, client: TypedClient, network: "LoopbackServiceNetwork") -> None:
+        self._client = client
+        self._network = network
+
+    def on_start(self) -> None:
+        self._network.begin_sync()
+        for kind in KINDS:
+            start_informer_for_actor(self, self._client, kind)
+
+    def receive(self, message: ObjectChanged) -> None:
+        if message.to is self:
+            self._network.apply_change(message)
+
+
+class LoopbackServiceNetwork(PodNetwork):
+    """Opens a listener for each client, name and port at its first use."""
+
+    def __init__(
+        self, system: ActorSystem, client: TypedClient, nodes: LocalNodes, get_api_url: Callable[[], str]
+    ) -> None:
+        super().__init__()
+        self._system = system
+        self._client = client
+        self._tasks = TaskOwner("service listeners")
+        self._is_watching = False
+        self._view = ClusterView(self._pods_by_ip)
+        self.faults = ListenerFaults(self._view, nodes, self._list_expected_flows)
+        relay = Relay(self._view, self.faults, self.find_backend, nodes.real, system.clock)
+        self._listeners = Listeners(
+            self._view, relay.forward, system.rng.fork("service listeners"), self._tasks
+        )
+        self._resolver = Resolver(self._view, self._listeners, get_api_url)
+        self._peers = PeerLinks(
+            self._view, self._listeners, self._resolver, self._fixed_ports, self.faults.check
+        )
+
+    # Changes
+
+    def ensure_watching(self) -> None:
+        if self._tasks.closed:
+            raise RuntimeError("the cluster is not running")
+        if not self._is_watching:
+            self._system.components.spawn(partial(ServiceListenerActor, self._client, self), name=NAME)
+            self._is_watching = True
+
+    def begin_sync(self) -> None:
+        self._view.begin_sync()
+
+    def apply_change(self, change: ObjectChanged) -> None:
+        self._view.apply(change.kind, change.old, change.new)
+        if change.new is None and (change.kind is Service or change.old is None):
+            self._listeners.close_orphans()
+        if self.faults.active and change.kind in (Pod, Node):
+            pods = (Peer.from_pod(change.new),) if isinstance(change.new, Pod) else ()
+            self.faults.check(self._peers.list_direct_flows(), pods)
+
+    def add_pod(self, pod: ProgramPod) -> None:
+        super().add_pod(pod)
+        if pod.spec is not None:
+            self._view.started_pods[pod.uid] = pod.spec
+
+    def remove_pod(self, pod: ProgramPod) -> None:
+        fixed_ports = [port for port, owner in self._fixed_ports.items() if owner is pod]
+        super().remove_pod(pod)
+        self._view.started_pods.pop(pod.uid, None)
+        self._peers.remove_client(Peer.from_program(pod))
+        self._listeners.remove_client(Peer.from_program(pod))
+        self._listeners.close_orphans()
+        if not self._tasks.closed:
+            for port in fixed_ports:
+                self._peers.take_back_port(port)
+
+    # Addresses
+
+    async def resolve_address(self, pod: ProgramPod | None, name: str, port: int) -> Address:
+        if pod is not None:
+            port = to_pod_port(pod, port)
+            listener = self._listeners.by_address.get((name, port))
+            if listener is not None and Peer.from_program(pod) in listener.clients:
+                return name, port  # the name was rewritten already
+            if name in ("localhost", LOOPBACK) and port in (*pod.host_ports, *pod.declared_ports):
+                return LOOPBACK, self._ensure_host_port(pod, port)
+        self.ensure_watching()
+        await self._view.wait_until_synced()
+        return await self._resolver.resolve(pod, name, port)
+
+    def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
+        self.ensure_watching()
+        key = ListenerKey(f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}", port, pod.uid)
+        if key not in self._listeners.by_key and len(self._listeners.by_key) >= SHARING_THRESHOLD:
+            key = key._replace(owner=None)
+        return self._listeners.ensure(pod, key).address
+
+    def publish_node_port(self, node_port: int, host_port: int) -> int:
+        """Returns the port of the host, which is a free one if ``host_port`` is 0. Raises OSError."""
+        self.ensure_watching()
+        return self._listeners.ensure(None, ListenerKey(NODES, node_port), (LOOPBACK, host_port)).address[1]
+
+    def _list_expected_flows(self) -> Iterator[Flow]:
+        """Leaves out the variables of Services that no pod has connected to."""
+        yield from self._peers.list_direct_flows()
+        for key, listener in self._listeners.by_key.items():
+            if listener.is_used or key.ip:
+                for ip, _ in self._view.routes.find_route(key.name, key.port).endpoints:
+                    yield from (Flow(listener.clients, pod) for pod in self._pods_by_ip.get(ip, ()))
+
+    async def list_unsupported(self, pod: Pod) -> Sequence[str]:
+        return [
+            f"the NetworkPolicy {each.metadata.name} is not enforced"
+            for each in await self._client.list(NetworkPolicy, namespace=pod.metadata.namespace)
+            if matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
+        ]
+
+    # The peers of processes
+
+    async def open_peer_directory(self, pod: ProgramPod) -> PeerDirectory:
+        self.ensure_watching()
+        await self._view.wait_until_synced()
+        return self._peers.open_directory(pod)
+
+    async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:
+        await self._resolver.wait_for_new_names(pod, names)
+
+    async def wait_for_any_name(self, pod: ProgramPod, names: Collection[str]) -> str:
+        return await self._resolver.wait_for_any_name(pod, names)
+
+    def reserve_fixed_port(self, pod: ProgramPod, port: int) -> bool:
+        if self._fixed_ports.get(port, pod) is not pod:
+            return False
+        ips = self._peers.hand_over_port(pod, port)
+        if LOOPBACK in ips:
+            self._fixed_ports[port] = pod
+        if not super().reserve_fixed_port(pod, port):
+            self._peers.take_back_port(port)
+            return False
+        if ips - {LOOPBACK}:
+            self._tasks.start(self._take_back_port_once_bound(pod, port), name="take back port")
+        self.faults.check(self._peers.list_direct_flows())
+        return True
+
+    async def _take_back_port_once_bound(self, pod: ProgramPod, port: int) -> None:
+        """A server on 0.0.0.0 needs the port on all addresses. One on 127.0.0.1 needs listeners on the others."""
+        pause, max_pause = _BIND_POLL_SECONDS
+        while not pod.is_removed:
+            if await self.find_backend(pod, port):
+                self._peers.take_back_port(port)
+                return
+            await asyncio.sleep(pause)
+            pause = min(pause * 1.05, max_pause)
+
+    async def aclose(self) -> None:
+        for key in tuple(self._listeners.by_key):
+            self._listeners.close(key)
+        self._view.changes.close()
+        await self._tasks.aclose()
+        await asyncio.sleep(0)  # transports close their sockets in the next loop iteration
+        await super().aclose()

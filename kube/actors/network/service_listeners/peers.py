@@ -1,0 +1,157 @@
+"""Gives processes the addresses that replace the names of Services in their variables and arguments."""
+
+import errno
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
+from typing import Final
+
+from kube.actors.network.service_listeners.faults import Flow
+from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
+from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
+from kube.actors.network.service_listeners.view import ClusterView, Peer
+from kube.actors.network.service_routes import DOMAIN
+from kube.api.types.core_v1 import ServicePort
+from kube.cri.programs.listeners import can_list_listeners
+from kube.cri.programs.network import Address, find_target_ports
+from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.ports import LOOPBACK, has_listener
+from kube.cri.programs.running import ProgramPod
+
+_PRIVATE_IPS: Final = tuple(f"127.0.0.{number}" for number in range(2, 255))
+"""A listener on one of these has a single client. macOS lacks them, so its pods share 127.0.0.1."""
+
+
+class PeerLinks:
+    """``fixed_ports`` has the pods that hold a port of the host. ``check_flows`` is called when clients begin to
+    reach one of them directly.
+    """
+
+    def __init__(
+        self,
+        view: ClusterView,
+        listeners: Listeners,
+        resolver: Resolver,
+        fixed_ports: Mapping[int, ProgramPod],
+        check_flows: Callable[[tuple[Flow, ...]], None],
+    ) -> None:
+        self._view = view
+        self._listeners = listeners
+        self._resolver = resolver
+        self._fixed_ports = fixed_ports
+        self._check_flows = check_flows
+        self._direct_clients: dict[ListenerKey, set[Peer]] = {}
+        """The clients of each listener that is closed because the server holds its port."""
+
+    def open_directory(self, pod: ProgramPod) -> PeerDirectory:
+        return PeerDirectory(
+            partial(self._resolver.has_name, pod),
+            partial(self._link_port, pod),
+            partial(self._link_host, pod),
+        )
+
+    def remove_client(self, client: Peer) -> None:
+        for key, clients in tuple(self._direct_clients.items()):
+            clients.discard(client)
+            if not clients:
+                del self._direct_clients[key]
+
+    def list_direct_flows(self) -> tuple[Flow, ...]:
+        return tuple(
+            Flow(frozenset(clients), self._fixed_ports[key.port], key.port)
+            for key, clients in self._direct_clients.items()
+            if key.port in self._fixed_ports
+        )
+
+    def hand_over_port(self, server: ProgramPod, port: int) -> set[str]:
+        """Closes the listeners whose port the Service's own pod needs, and returns their IP addresses."""
+        ips = set()
+        for key, listener in tuple(self._listeners.by_key.items()):
+            if key.ip and key.port == port and self._is_served_at_own_port(key.name, port, server):
+                self._direct_clients.setdefault(key, set()).update(listener.clients)
+                self._listeners.close(key)
+                ips.add(key.ip)
+        return ips
+
+    def take_back_port(self, port: int) -> None:
+        """Opens the listeners again, at the addresses on which no server listens."""
+        for key in [each for each in self._direct_clients if each.port == port]:
+            if key.ip != LOOPBACK or not self._is_taken(key.ip, port):
+                with suppress(OSError):
+                    self._listeners.add_clients(self._direct_clients[key], key, (key.ip, port))
+                    del self._direct_clients[key]
+
+    def _link_port(self, pod: ProgramPod, name: str, port: int) -> Address:
+        routes = self._view.routes
+        qualified = routes.look_up(name, pod.namespace)
+        if qualified is None:
+            raise LookupError("cluster DNS has no such name")
+        if not routes.find_external_name(qualified) and routes.find_route(qualified, port).error:
+            raise LookupError("the Service has no such TCP port")
+        return self._resolver.find_address(pod, pod.namespace, name, port)
+
+    def _link_host(self, pod: ProgramPod, name: str) -> str:
+        routes = self._view.routes
+        qualified = routes.look_up(name, pod.namespace) or ""
+        if external := routes.find_external_name(qualified):
+            return external
+        service = routes.find_service(qualified)
+        ports = [each for each in service.spec.ports if each.protocol == "TCP"] if service else []
+        if not ports or qualified == API_SERVICE[0]:
+            raise LookupError("it has no TCP port that leads to pods")
+        client = Peer.from_program(pod)
+        known = [
+            key.ip
+            for key, listener in self._listeners.by_key.items()
+            if key.ip and key.name == qualified and client in listener.clients
+        ]
+        ips = (*_PRIVATE_IPS, LOOPBACK)
+        # If the server takes the port, the other addresses work only where it can be seen to listen.
+        if not can_list_listeners() and any(map(_may_be_target_port, ports)):
+            ips = (LOOPBACK, *_PRIVATE_IPS)
+        numbers = [each.port for each in ports]
+        for ip in (*known, *ips):
+            with suppress(OSError):
+                self._listen_on_own_ports(pod, qualified, numbers, ip)
+                return ip
+        raise LookupError(f"the port {' or '.join(map(str, numbers))} of this host is in use, or needs root")
+
+    def _listen_on_own_ports(self, pod: ProgramPod, name: str, ports: Sequence[int], ip: str) -> None:
+        """Opens all listeners or none. Raises OSError."""
+        direct_keys = []
+        with ExitStack() as on_failure:
+            for port in ports:
+                key = ListenerKey(name, port, None if ip == LOOPBACK else pod.uid, ip)
+                if ip == LOOPBACK and self._is_served_at_own_port(name, port, self._fixed_ports.get(port)):
+                    direct_keys.append(key)
+                    continue
+                is_new = key not in self._listeners.by_key
+                if is_new and self._is_taken(ip, port):
+                    raise OSError(errno.EADDRINUSE, "the port is in use")
+                self._listeners.ensure(pod, key, (ip, port))
+                if is_new:
+                    on_failure.callback(self._listeners.close, key)
+            on_failure.pop_all()
+        for key in direct_keys:
+            self._direct_clients.setdefault(key, set()).add(Peer.from_program(pod))
+        self._check_flows(self.list_direct_flows())
+
+    def _is_taken(self, ip: str, port: int) -> bool:
+        if port in self._fixed_ports or (ip, port) in self._listeners.by_address:
+            return True
+        # On macOS and Windows, the bind would succeed, and take the connections of a server on 0.0.0.0.
+        return ip == LOOPBACK and has_listener(port)
+
+    def _is_served_at_own_port(self, name: str, port: int, pod: ProgramPod | None) -> bool:
+        """Returns whether the name's ``port`` leads to the same port of the pod."""
+        service = self._view.routes.find_service(name)
+        if service is None or pod is None or pod.spec is None:
+            return False
+        hostnames = name.removesuffix(f".svc.{DOMAIN}").split(".")[:-2]
+        if hostnames and hostnames != [pod.spec.spec.hostname]:
+            return False
+        return find_target_ports(service, pod.spec).get(port) == port
+
+
+def _may_be_target_port(port: ServicePort) -> bool:
+    return isinstance(port.target_port, str) or port.target_port == port.port

@@ -1,0 +1,111 @@
+"""What the listeners know about the cluster: its routes, pods and nodes."""
+
+from collections import ChainMap
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from kube.actors.network.route_waits import RouteChanges
+from kube.actors.network.service_routes import ServiceRoutes
+from kube.api.types.core_v1 import Namespace, Node, Pod, Service
+from kube.api.types.discovery_v1 import EndpointSlice
+from kube.cri.programs.running import ProgramPod
+
+KINDS: Final = (Service, EndpointSlice, Namespace, Pod, Node)
+
+
+class Peer(NamedTuple):
+    """One end of a connection. Implements ``fault_sides.Host``."""
+
+    uid: str
+    namespace: str = ""
+    name: str = ""
+    node: str = ""
+
+    @classmethod
+    def from_pod(cls, pod: Pod) -> "Peer":
+        return cls(pod.metadata.uid, pod.metadata.namespace, pod.metadata.name, pod.spec.node_name)
+
+    @classmethod
+    def from_program(cls, pod: ProgramPod) -> "Peer":
+        return cls(pod.uid) if pod.spec is None else cls.from_pod(pod.spec)
+
+
+HOST_PROGRAM: Final = Peer("")
+"""Any client outside of the pods. Faults call it "test"."""
+
+
+class _Objects:
+    def __init__(self) -> None:
+        self.routes = ServiceRoutes()
+        self.pods: dict[str, Pod] = {}
+        self.nodes: dict[str, Node] = {}
+        self.unsynced_kinds: set[type[Any]] = set(KINDS)
+        self.handlers: dict[type[Any], Callable[[Any, Any], None]] = {
+            Service: self.routes.on_service_changed,
+            EndpointSlice: self.routes.on_endpoint_slice_changed,
+            Namespace: self.routes.index.on_namespace_changed,
+            Pod: self._on_pod_changed,
+            Node: self._on_node_changed,
+        }
+
+    def _on_pod_changed(self, old: Pod | None, new: Pod | None) -> None:
+        if old is not None:
+            del self.pods[old.metadata.uid]
+        if new is not None:
+            self.pods[new.metadata.uid] = new
+
+    def _on_node_changed(self, old: Node | None, new: Node | None) -> None:
+        if old is not None:
+            del self.nodes[old.metadata.name]
+        if new is not None:
+            self.nodes[new.metadata.name] = new
+
+
+class ClusterView:
+    """Implements ``fault_sides.Topology``."""
+
+    def __init__(self, programs_by_ip: Mapping[str, Sequence[ProgramPod]]) -> None:
+        self.programs_by_ip = programs_by_ip
+        self.changes = RouteChanges()
+        self.started_pods: dict[str, Pod] = {}
+        """The pods with programs, by UID. A fault must find their labels even if the watch lags."""
+        self._current = _Objects()
+        self._newest = self._current
+
+    @property
+    def is_synced(self) -> bool:
+        return not self._current.unsynced_kinds
+
+    @property
+    def routes(self) -> ServiceRoutes:
+        return self._current.routes
+
+    @property
+    def pods(self) -> Mapping[str, Pod]:
+        return ChainMap(self._current.pods, self.started_pods)
+
+    @property
+    def nodes(self) -> Mapping[str, Node]:
+        return self._current.nodes
+
+    def begin_sync(self) -> None:
+        """The old objects stay in use until the new lists are complete."""
+        self._newest = _Objects()
+
+    def apply(self, kind: type[Any], old: object, new: object) -> None:
+        """Takes the fields of an ``ObjectChanged``."""
+        if old is new is None:
+            self._newest.unsynced_kinds.discard(kind)
+            if not self._newest.unsynced_kinds:
+                self._current = self._newest
+                self.changes.notify()
+            return
+        self._newest.handlers[kind](old, new)
+        if kind not in (Pod, Node):
+            self.changes.notify()
+
+    async def wait_until_synced(self) -> None:
+        await self.changes.wait_until(lambda: self.is_synced)
+
+    def has_ip(self, ip: str) -> bool:
+        return ip in self.programs_by_ip or bool(self.routes.index.reverse_lookup(ip))
