@@ -265,6 +265,7 @@ class TcpAcceptor:
         self._forward = forward
         self._tasks = tasks
         self._server: asyncio.Server | None = None
+        self._socket: socket.socket
 
     @property
     def owns_socket(self) -> bool:
@@ -277,6 +278,7 @@ class TcpAcceptor:
         await self.start_accepting(listening)
 
     async def start_accepting(self, listening: socket.socket) -> None:
+        self._socket = listening
         self._server = await asyncio.get_running_loop().create_server(
             partial(_Side, self._accept), sock=listening, backlog=BACKLOG, start_serving=False
         )
@@ -285,8 +287,14 @@ class TcpAcceptor:
     def close(self) -> None:
         if self._server is None:
             return
-        # Windows' default loop leaks a connection if the server closes between its arrival and its callback.
         loop = self._server.get_loop()
+        if isinstance(loop, asyncio.SelectorEventLoop):
+            # Closing the server would abandon a connection that it has just accepted, whose client would hang.
+            if self._socket.fileno() != -1:
+                loop.remove_reader(self._socket)
+                self._socket.close()
+            return
+        # Windows' default loop leaks a connection if the server closes between its arrival and its callback.
         accepts = getattr(loop, "_accept_futures", {})
         for each in self._server.sockets if accepts else ():
             if (accept := accepts.get(each.fileno())) is not None and accept.done():
