@@ -660,16 +660,19 @@ class Cluster:
         """
         await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
 
-    async def repair_node(self, name: str, kind: "FailureKind" = "power") -> None:
-        """Undo ``kill_node`` or ``fail_node``. A node that was powered off restarts without its containers.
-        Raises KeyError for an unknown node.
+    async def repair_node(self, name: str, kind: "FailureKind | None" = None) -> None:
+        """Undo ``kill_node`` or ``fail_node``, or with ``kind`` only one failure of that kind. A node that was
+        powered off restarts without its containers. If ``fail_node`` has added failures to a power failure, a
+        warning names them, and they need another call. Raises KeyError for an unknown node.
         """
         machines = _require_cluster_running(self._machines)
-        if kind == "power" and (config := machines.get_repairable_node_config(name)) is not None:
+        if kind in (None, "power") and (config := machines.get_repairable_node_config(name)) is not None:
             await self._start_node(config)
             await return_to_service(self.reader, name)
             if self._stored_nodes is not None:
                 await self._stored_nodes.record_eviction(name, is_evicted=False)
+        elif kind is None:
+            await machines.get_failure_injector().repair(name)
         else:
             await machines.get_failure_injector().end_failure(name, kind)
 

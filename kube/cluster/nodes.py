@@ -243,7 +243,7 @@ class ClusterNodes:
         if name not in self._nodes:
             raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         node = self._killed[name] = self._nodes.pop(name)
-        await node.kill()
+        await self.get_failure_injector().destroy_machine(node)
         with suppress(StoreError):  # a node can be killed while the store is unavailable
             if self._deletions is None:
                 watch = await store.watch(

@@ -9,6 +9,7 @@ from kube.actors.node.machine import KubeletNode, SimulatedNode
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.logging import USER, get_logger
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 
@@ -34,13 +35,39 @@ class NodeFailureInjector:
     async def begin_failure(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         """Raises KeyError for an unknown node, TypeError for one with real containers, and ValueError for an unknown kind."""
         node = self._get_simulated_node(name, kind)
+        await self._begin_failure(node, kind, delay)
+
+    async def _begin_failure(self, node: KubeletNode, kind: FailureKind, delay: float = 0.0) -> None:
         self._active[node, kind] += 1
         if kind == "slow":
             self._delays[node] = delay
         if kind != "power":
+            assert isinstance(node, SimulatedNode)
             await self._apply_active_failures(node)
         elif self._active[node, kind] == 1:
             await node.kill()
+
+    async def destroy_machine(self, node: KubeletNode) -> None:
+        """Begins a power failure that only a new machine can end, so it also works with real containers."""
+        await self._begin_failure(node, "power")
+        self._delays.pop(node, None)
+        for kind in get_args(FailureKind):
+            del self._active[node, kind]
+
+    async def repair(self, name: str) -> None:
+        """Ends a power failure if there is one, and otherwise all failures. Raises KeyError for an unknown node."""
+        node = self._get_simulated_node(name, "power")
+        if not self._active[node, "power"]:
+            for kind in get_args(FailureKind):
+                del self._active[node, kind]
+            await self._apply_active_failures(node)
+            return
+        await self.end_failure(name, "power")
+        if remaining := [kind for kind in get_args(FailureKind) if self._active[node, kind]]:
+            get_logger(USER).warning(
+                f"the node {name} has further failures: call repair_node again to end them",
+                kinds=", ".join(remaining),
+            )
 
     async def end_failure(self, name: str, kind: FailureKind) -> None:
         """Ends a failure, if one of this kind is active. Raises KeyError for an unknown node."""

@@ -98,6 +98,26 @@ async def test_a_slow_node_is_still_slow_after_a_power_failure():
 
 
 @virtual
+async def test_a_repair_without_a_kind_ends_failures_of_every_kind():
+    async with cluster() as whole:
+        for kind in ("partition", "partition", "heartbeats"):
+            await whole.fail_node("node-0", kind)
+        await whole.repair_node("node-0", "power")
+        await whole.client.wait_for(Node, "node-0", unready, timeout=300)
+        await whole.repair_node("node-0")
+        await whole.client.wait_for(Node, "node-0", is_node_ready, timeout=300)
+
+
+async def test_a_repair_of_the_power_names_the_failures_that_remain(caplog):
+    async with Cluster() as whole:
+        await whole.fail_node("node-0", "partition")
+        await whole.fail_node("node-0")
+        await whole.repair_node("node-0")
+    assert "further failures" in caplog.text
+    assert "partition" in caplog.text
+
+
+@virtual
 async def test_failures_end_with_their_machine():
     async with cluster() as whole:
         config = whole.nodes["node-0"].config
