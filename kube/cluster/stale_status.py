@@ -15,7 +15,9 @@ from kube.api.types.core_v1 import Endpoints, Node, ObjectReference, Pod, Replic
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.controllers.deployment.arithmetic import max_unavailable
+from kube.controllers.deployment.progress import build_available_condition, with_condition
+from kube.controllers.disruption.budget import DISRUPTION_ALLOWED
+from kube.controllers.nodelifecycle.health import mark_conditions_unknown
 from kube.cri.interface import NO_STATUS
 from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.status import generate_pod_status
@@ -35,18 +37,7 @@ def mark_containers_lost(pod: Pod, now: float) -> Pod:
 
 def mark_kubelet_gone(node: Node, now: float) -> Node:
     """Does what the node lifecycle controller would do after its grace period."""
-    conditions = tuple(
-        replace(
-            each,
-            status="Unknown",
-            reason="NodeStatusUnknown",
-            message="Kubelet stopped posting node status.",
-            last_transition_time=time_from_unix_seconds(now),
-        )
-        if (each.type, each.status) == ("Ready", "True")
-        else each
-        for each in node.status.conditions
-    )
+    conditions = mark_conditions_unknown(node, time_from_unix_seconds(now))
     return replace(node, status=replace(node.status, conditions=conditions))
 
 
@@ -64,22 +55,9 @@ def limit_ready_deployment_pods(deployment: Deployment, ready: int, now: float) 
     status = limit_ready_replicas(deployment, ready).status
     lost = deployment.status.available_replicas - status.available_replicas
     status = replace(status, unavailable_replicas=status.unavailable_replicas + lost)
-    if lost and status.available_replicas < (deployment.spec.replicas or 0) - max_unavailable(deployment):
-        moment = time_from_unix_seconds(now)
-        conditions = tuple(
-            replace(
-                each,
-                status="False",
-                reason="MinimumReplicasUnavailable",
-                message="Deployment does not have minimum availability.",
-                last_update_time=moment,
-                last_transition_time=moment,
-            )
-            if (each.type, each.status) == ("Available", "True")
-            else each
-            for each in status.conditions
-        )
-        status = replace(status, conditions=conditions)
+    if lost:
+        condition = build_available_condition(deployment, status.available_replicas, now)
+        status = replace(status, conditions=with_condition(status.conditions, condition))
     return replace(deployment, status=status)
 
 
@@ -103,7 +81,7 @@ def limit_healthy_pods(budget: PodDisruptionBudget, ready: int) -> PodDisruption
     old = budget.status
     if old.current_healthy <= ready:
         return budget
-    conditions = tuple(each for each in old.conditions if each.type != "DisruptionAllowed")
+    conditions = tuple(each for each in old.conditions if each.type != DISRUPTION_ALLOWED)
     return replace(
         budget, status=replace(old, current_healthy=ready, disruptions_allowed=0, conditions=conditions)
     )

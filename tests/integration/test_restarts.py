@@ -53,6 +53,21 @@ async def test_a_lost_container_restarts_once_or_fails_by_its_policy(tmp_path):
         await cluster.client.wait_for("pod/never", "Failed")
 
 
+async def test_a_restart_with_fewer_nodes_keeps_their_finished_pods(tmp_path):
+    job = """{apiVersion: batch/v1, kind: Job, metadata: {name: once}, spec: {template: {spec: {
+      nodeName: node-1, restartPolicy: Never, containers: [{name: c, image: once}]}}}}"""
+
+    async def finish(_):
+        return 0
+
+    settings = {"data_dir": tmp_path, "programs": {"once": finish}, "manifests": job}
+    async with Cluster(nodes=2, **settings) as cluster:
+        await cluster.client.wait_for("job/once", "Complete")
+    async with Cluster(nodes=1, **settings) as cluster:
+        (pod,) = await cluster.client.list("pods")
+        assert (pod.status.phase, pod.metadata.deletion_timestamp) == ("Succeeded", None)
+
+
 async def test_a_new_pod_does_not_wait_for_all_restarted_pods(tmp_path, monkeypatch):
     """The new pod is stored before the restart, and is the last that its kubelet lists. So the order in which
     containers start does not depend on the speed of the disk.

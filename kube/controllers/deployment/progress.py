@@ -82,24 +82,27 @@ def update_paused_condition(deployment: Deployment, now: float) -> Conditions:
     return with_condition(conditions, new)
 
 
+def build_available_condition(deployment: Deployment, available: int, now: float) -> DeploymentCondition:
+    if available >= spec_replicas(deployment) - max_unavailable(deployment):
+        return new_condition(
+            AVAILABLE, "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now
+        )
+    return new_condition(
+        AVAILABLE,
+        "False",
+        "MinimumReplicasUnavailable",
+        "Deployment does not have minimum availability.",
+        now,
+    )
+
+
 def calculate_status(
     deployment: Deployment, sets: Sequence[ReplicaSet], new: ReplicaSet | None, now: float
 ) -> DeploymentStatus:
     """Computes the replica counts and the Available condition. The Progressing condition is left unchanged."""
     there = sum_available_replicas(sets)
     terminating = [each.status.terminating_replicas for each in sets]
-    if there >= spec_replicas(deployment) - max_unavailable(deployment):
-        condition = new_condition(
-            AVAILABLE, "True", "MinimumReplicasAvailable", "Deployment has minimum availability.", now
-        )
-    else:
-        condition = new_condition(
-            AVAILABLE,
-            "False",
-            "MinimumReplicasUnavailable",
-            "Deployment does not have minimum availability.",
-            now,
-        )
+    condition = build_available_condition(deployment, there, now)
     return DeploymentStatus(
         observed_generation=deployment.metadata.generation,
         replicas=sum_actual_replicas(sets),
