@@ -72,6 +72,8 @@ class ClusterApiServer:
         """The enabled features. The value is only valid after ``start``, because the Kubernetes version may
         be read from the store.
         """
+        self.shared_identity = ""
+        """The identity of this control plane, once it has registered in a shared store."""
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -187,7 +189,7 @@ class ClusterApiServer:
             streams=lambda: self._create_pod_streams(find_kubelet, user, backend),
             clock=system.clock,
             documents={**documents, "/version": version_document(self.features)},
-            webhooks=InProcessWebhooks(self.loopback.webhook_handlers),
+            webhooks=InProcessWebhooks(self.loopback.webhook_handlers, control_plane=self.shared_identity),
         )
 
     def _create_pod_streams(

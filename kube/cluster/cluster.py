@@ -6,7 +6,8 @@ task, thread, socket or file behind.
 
 import asyncio
 import inspect
-from contextlib import AsyncExitStack
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import AsyncExitStack, suppress
 from datetime import datetime
 from functools import cached_property
 from importlib import import_module
@@ -50,6 +51,7 @@ from kube.cluster.components import (
     load_scheduler_configuration,
 )
 from kube.cluster.config import ClusterConfig, merge_snapshot_settings
+from kube.cluster.control_planes import ControlPlaneRegistry
 from kube.cluster.nodes import ClusterNodes, describe_container_runtime
 from kube.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.cluster.readiness import is_leader_election_request, wait_until_usable
@@ -61,13 +63,14 @@ from kube.controllers.initializers import ControllerSettings, controller_factori
 from kube.controllers.names import select_enabled_controllers
 from kube.kubelet.config import KubeletConfig
 from kube.store.client import StoreClient
+from kube.store.errors import StoreError
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.apimachinery.durations import Span
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.cluster import copies, manifests, restart, stored_nodes, visibility
+    from kube.cluster import copies, manifests, peers, restart, stored_nodes, visibility
     from kube.cluster.host_access import HostPortPublisher
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.cri.programs import preflight
@@ -80,6 +83,7 @@ if TYPE_CHECKING:
 else:
     copies = LazyModule("kube.cluster.copies")
     manifests = LazyModule("kube.cluster.manifests")
+    peers = LazyModule("kube.cluster.peers")
     preflight = LazyModule("kube.cri.programs.preflight")
     restart = LazyModule("kube.cluster.restart")
     stored_nodes = LazyModule("kube.cluster.stored_nodes")
@@ -91,6 +95,7 @@ T = TypeVar("T")
 
 _MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
 _PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
+_RESTART_MODULES: Final = ("kube.cluster.directory", "kube.cluster.peers", "kube.cluster.volume_files")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
@@ -127,6 +132,9 @@ class Cluster:
         self._scheduler_configuration = load_scheduler_configuration(config)
         self._machines: ClusterNodes | None = None
         self._stored_nodes: stored_nodes.StoredNodes | None = None
+        self._registry: ControlPlaneRegistry | None = None
+        """Set while the cluster runs on a store that it may share."""
+        self._peers: peers.PeerMonitor | None = None
         self._restored_nodes: set[str] = set()
         """The nodes that an earlier run added, until ``add_node`` is called for them again."""
         self._components: ClusterComponents | None = None
@@ -184,8 +192,12 @@ class Cluster:
         config = self.config
         if not config.has_lasting_store:
             await self.client.apply(config.manifests)
-        else:
-            await manifests.apply_changed_manifests(self.client, self.store, config.manifests, self._steps)
+            return
+        record = manifests.ManifestRecord(self.store)
+        if (registry := self._registry) is not None:
+            is_replica = self._cluster_store.directory is not None or not await registry.is_alone()
+            record = manifests.ManifestRecord(self.store, registry.own.place, is_replica)
+        await manifests.apply_changed_manifests(self.client, record, config.manifests, self._steps)
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
@@ -207,7 +219,7 @@ class Cluster:
             *controller_modules(name for name in self._controllers if name not in ACTIVATION),
             *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
-            *(("kube.cluster.restart", "kube.cluster.volume_files") if config.has_lasting_store else ()),
+            *(_RESTART_MODULES if config.has_lasting_store or config.is_store_shared else ()),
         )
         if any(rule.is_process for rule in config.image_rules) and not isinstance(config.clock, LoopClock):
             await run_in_thread(lambda: preflight.check_rules(config.image_rules))
@@ -260,9 +272,7 @@ class Cluster:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
         steps.begin_startup_step("the controllers were", is_leader_election_request)
-        registration = await register_control_plane_instance(
-            self.config, store, self._session, system.clock, rng
-        )
+        registration = await self._register(store, rng)
         candidacy = registration.candidacy
         configs = (*registration.configs, *await self._load_added_nodes(registration))
         machines = self._machines = ClusterNodes(
@@ -292,15 +302,12 @@ class Cluster:
         # This step and the check of volumes read container IDs, which the cleanup below removes.
         steps.begin_startup_step("the record of the programs was")
         await steps.wait_until_done_or_blocked(machines.record_programs())
-        if steps.has_data and original is None and self._stored_nodes is not None:
-            steps.begin_startup_step("the statuses of the previous run were")
-            if registration.is_alone:  # otherwise, another process may have the files
-                await steps.wait_until_done_or_blocked(machines.check_volume_files())
-            cleanup = restart.RestartCleanup(
-                self.reader, self._controllers, system.clock.now(), steps.report_progress
+        if self._registry is not None:
+            self._peers = peers.PeerMonitor(self._registry, machines, self._create_cleanup)
+        if steps.has_data and original is None:
+            await self._clean_up_earlier_runs(
+                registration, {each.node_name for each in (*configs, *autoscaled)}
             )
-            starting = {each.node_name for each in (*configs, *autoscaled)}
-            await steps.wait_until_done_or_blocked(cleanup.run(registration, self._stored_nodes, starting))
         steps.begin_startup_step("the controllers were", is_leader_election_request)
         machines.launch_autoscaled_nodes(autoscaled)
         if self._controllers:
@@ -310,16 +317,51 @@ class Cluster:
             await steps.wait_until_done_or_blocked(self.start_component(SCHEDULER_NAME))
         steps.begin_startup_step("the containers' runtimes were")
         await self._start_nodes(machines)
+        machines.report_process_limits()
+        if self._peers is not None:
+            steps.continue_in_background(self._peers.run(system.clock), "peers")
         if self.config.publish or self.config.load_balancers:
             await self._publish_ports_and_load_balancers(machines, candidacy)
         started = [each for each in configs if each.node_name in self.nodes]
         await wait_until_usable(steps, system, self.reader, self._controllers, started)
+
+    async def _register(self, store: Store, rng: SeededRandom) -> Registration:
+        registration = await register_control_plane_instance(
+            self.config, store, self._session, self.system.clock, rng, directory=self._cluster_store.directory
+        )
+        if self.config.is_store_shared:
+            self._registry = registration.registry
+            self._api.shared_identity = registration.identity
+        await registration.claim_nodes(registration.configs)
+        return registration
+
+    async def _clean_up_earlier_runs(self, registration: Registration, starting: Collection[str]) -> None:
+        steps, machines = self._steps, _require_cluster_running(self._machines)
+        if self._stored_nodes is None:
+            return
+        steps.begin_startup_step("the statuses of the previous run were")
+        await steps.wait_until_done_or_blocked(machines.take_over_joined_nodes(starting))
+        has_peers = self._registry is not None and bool(await self._registry.list_foreign_nodes())
+        await steps.wait_until_done_or_blocked(machines.check_volume_files(has_peers=has_peers))
+        await steps.wait_until_done_or_blocked(
+            self._create_cleanup().run(registration, self._stored_nodes, starting)
+        )
+        if self._peers is not None:
+            await steps.wait_until_done_or_blocked(self._peers.retire_absent_peers())
+
+    def _create_cleanup(
+        self, may_write: Callable[[], Awaitable[bool]] | None = None
+    ) -> "restart.RestartCleanup":
+        return restart.RestartCleanup(
+            self.reader, self._controllers, self._clock.now(), self._steps.report_progress, may_write
+        )
 
     async def _load_added_nodes(self, registration: Registration) -> list[KubeletConfig]:
         if not self.config.has_lasting_store:
             return []
         self._stored_nodes = stored_nodes.StoredNodes(self.store, registration)
         added = await self._stored_nodes.load_added()
+        await registration.claim_nodes(added)
         self._restored_nodes = {each.node_name for each in added}
         return added
 
@@ -353,6 +395,8 @@ class Cluster:
             parts.push_async_callback(self._cluster_store.aclose)
             if self._session is not None:
                 parts.push_async_callback(self._session.aclose)
+            if self._registry is not None and self.config.store is not None:
+                parts.push_async_callback(self._registry.mark_stopped)
             if machines is not None:
                 parts.push_async_callback(machines.aclose)
             if self._host_access is not None:
@@ -369,6 +413,8 @@ class Cluster:
                 parts.push_async_callback(self.loopback.instance.stop_http)
             parts.push_async_callback(self._api.aclose)
             parts.callback(self._forget_parts)
+            if self._peers is not None and self.config.store is not None:
+                parts.push_async_callback(self._peers.leave)
             # The host's code stops while it can still use the client and the store.
             if system is not None:
                 parts.push_async_callback(system.stop_application)
@@ -389,6 +435,7 @@ class Cluster:
 
     def _forget_parts(self) -> None:
         self._system = self._store = self._session = self._guard = self._tracing = self._host_access = None
+        self._registry = self._peers = None
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -612,7 +659,8 @@ class Cluster:
         configuration.
 
         With ``data_dir`` or ``store``, the node returns at each start until its Node is deleted. Adding it again
-        after a restart is allowed, and can change its configuration.
+        after a restart is allowed, and can change its configuration. Raises ConfigurationError if another process
+        owns the node.
         """
         machines = _require_cluster_running(self._machines)
         name = config if isinstance(config, str) else config.node_name
@@ -629,6 +677,10 @@ class Cluster:
             await self._stored_nodes.record_added(config)
 
     async def _start_node(self, config: KubeletConfig) -> None:
+        if self.url or self._registry is not None:
+            await _require_cluster_running(self._machines).take_over_joined_nodes((config.node_name,))
+        if self._registry is not None:
+            await self._registry.claim_nodes((config.node_name,))
         await (await self._create_node(config)).start(self.system)
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
         _require_cluster_running(self._machines).schedule_failures((config.node_name,))
@@ -648,6 +700,9 @@ class Cluster:
         deleted. Raises KeyError for an unknown node.
         """
         await _require_cluster_running(self._machines).kill_node(name, self.store)
+        if self._registry is not None:
+            with suppress(StoreError):  # a node can be killed while the store is unavailable
+                await self._registry.mark_node_idle(name)
         if evict:
             if self._stored_nodes is not None:
                 await self._stored_nodes.record_eviction(name, is_evicted=True)

@@ -28,7 +28,6 @@ from kube.apimachinery.arguments import (
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
-from kube.apiserver.coordination.control_planes import IN_STORE_PROCESS
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.clock import Clock, LoopClock
 from kube.base.errors import require_address
@@ -36,6 +35,7 @@ from kube.base.logging import get_logger
 from kube.base.paths import pin_path
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
+from kube.cluster.control_planes import IN_STORE_PROCESS
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
@@ -99,7 +99,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     data_dir: Path | str | None = None
     """A directory in which data persists across restarts. It is created if it does not exist. If None, the
-    data is lost when the process exits.
+    data is lost when the process exits. With ``store``, it holds this process's identity, nodes and volumes.
     """
     snapshot: Snapshot | File | None = None
     """A snapshot to start from: the result of ``Cluster.snapshot``, a snapshot file, or a dump of a real
@@ -307,8 +307,6 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise ValueError(
                     f"a cluster in virtual time has no disk, network or processes: leave out {' and '.join(used)}"
                 )
-        if self.data_dir is not None and self.store is not None:
-            raise ValueError("data_dir is for a store in this process: leave it out if you give a store")
         if self.etcd_listen is not None and self.store is not None:
             raise ValueError("etcd_listen is for a store in this process: leave it out if you give a store")
         if self.namespace_deletion_delay is not None and not self.namespace_deletion_delay >= 0:

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -19,6 +19,7 @@ from kube.cluster.start import StartupTaskRunner
 from kube.sdk import manifests
 from kube.sdk.client import Client
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem, read_objects
+from kube.store.errors import NoSpaceError
 from kube.store.kv import Store
 
 _DIGESTS_KEY: Final = b"/kube-actors/manifests"
@@ -30,17 +31,41 @@ WEBHOOK_WAIT_SECONDS: Final = 5.0
 _RETRY_SECONDS: Final = 0.5
 
 
+class ManifestRecord(NamedTuple):
+    """Where the digests are. On a shared store, each ``place`` also has those of its own last start.
+
+    A replica skips these too, or its restart would undo the manifests of another replica.
+    """
+
+    store: Store
+    place: str = ""
+    is_replica: bool = False
+
+    async def read_own(self) -> set[str]:
+        stored = (await self.store.range(self._own_key)).kvs if self.place else ()
+        return msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
+
+    async def write_own(self, digests: set[str]) -> None:
+        if self.place and digests != await self.read_own():
+            with suppress(NoSpaceError):  # a full store must not stop a start whose manifests are unchanged
+                await self.store.put(self._own_key, msgspec.json.encode(sorted(digests)))
+
+    @property
+    def _own_key(self) -> bytes:
+        return b"%s/%s" % (_DIGESTS_KEY, self.place.encode())
+
+
 async def apply_changed_manifests(
-    client: Client, store: Store, source: Any, steps: StartupTaskRunner
+    client: Client, record: ManifestRecord, source: Any, steps: StartupTaskRunner
 ) -> None:
     """A stored webhook that does not respond must not fail the start, because it may need a running cluster."""
     items: list[Any] = list(read_objects(source))
     try:
-        await _apply_changed(client, store, items, has_data=steps.has_data)
+        await _apply_changed(client, record, items, has_data=steps.has_data)
     except ApiError as error:
         if not steps.has_data or not _is_webhook_unavailable(error):
             raise
-        retrying = steps.continue_in_background(_apply_when_possible(client, store, items), "manifests")
+        retrying = steps.continue_in_background(_apply_when_possible(client, record, items), "manifests")
         if await wait_for_task(retrying, WEBHOOK_WAIT_SECONDS):
             retrying.result()
         else:
@@ -56,27 +81,31 @@ def _is_webhook_unavailable(error: Exception) -> bool:
     )
 
 
-async def _apply_when_possible(client: Client, store: Store, items: list[Any]) -> None:
+async def _apply_when_possible(client: Client, record: ManifestRecord, items: list[Any]) -> None:
     while True:
         await asyncio.sleep(_RETRY_SECONDS)
         try:
-            return await _apply_changed(client, store, items, has_data=True)
+            return await _apply_changed(client, record, items, has_data=True)
         except Exception as error:
             if not _is_webhook_unavailable(error):
                 get_logger(USER).error("the manifests could not be applied", error=str(error))
                 raise
 
 
-async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_data: bool) -> None:
+async def _apply_changed(client: Client, record: ManifestRecord, items: list[Any], *, has_data: bool) -> None:
+    store = record.store
     stored = (await store.range(_DIGESTS_KEY)).kvs
     before = msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
     digests = [_compute_digest(item) for item in items]
+    known = before | await record.read_own() if record.is_replica else before
     unchanged = {
         digest
         for item, digest in zip(items, digests, strict=True)
-        if digest in before and _identify(item.tree) not in before
+        if digest in known and _identify(item.tree) not in before
     }
     changed = [item for item, digest in zip(items, digests, strict=True) if digest not in unchanged]
+    superseded = unchanged - before
+    await record.write_own(unchanged)
     if stored:
         try:
             await _apply_with_dependencies(client, partial(_overwrite, client, store, before), changed, items)
@@ -84,7 +113,7 @@ async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_
             if not _is_webhook_unavailable(error):
                 raise
             # Another manifest may repair the webhook. Record each, so that no retry undoes changes made at run time.
-            applied = set(unchanged)
+            applied = unchanged - superseded
             for item in changed:
                 with suppress(ApiError):
                     await client.apply([item], force=True)
@@ -95,8 +124,9 @@ async def _apply_changed(client: Client, store: Store, items: list[Any], *, has_
         await _apply_unless_conflicting(client, items)
     else:
         await client.apply(items)
-    if changed or before != unchanged:
-        await store.put(_DIGESTS_KEY, msgspec.json.encode(digests))
+    if changed or (before != unchanged and not superseded):
+        await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(set(digests) - superseded)))
+    await record.write_own(set(digests))
 
 
 def _compute_digest(item: ManifestItem) -> str:

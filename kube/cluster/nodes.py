@@ -1,7 +1,7 @@
 """Creates a cluster's in-process nodes, each with its configured container runtime."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import count
@@ -32,7 +32,7 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
-from kube.cluster.registration import NODE_KEY_PREFIX
+from kube.cluster.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
@@ -125,16 +125,56 @@ class ClusterNodes:
             self._programs = ClusterPrograms(self._config, self._system, self._api, self._nodes, self._store)
         return self._programs
 
+    @property
+    def running_names(self) -> set[str]:
+        return set(self._nodes)
+
+    def report_process_limits(self) -> None:
+        """Programs on real nodes need no such Events, because their network reaches other machines."""
+        config = self._config
+        if (
+            config.programs
+            and config.runtimes() == {RUNTIMES[0]}
+            and (config.is_store_shared or config.listen)
+        ):
+            from kube.cluster.process_limits import ProcessLimitReporter  # noqa: PLC0415  # lazy import: few clusters need it
+
+            create = partial(
+                ProcessLimitReporter,
+                self._api.reader,
+                self.shared.broadcaster.recorder(KUBELET),
+                lambda name: self.find_kubelet(name) is not None,
+                has_external_store=config.store is not None,
+            )
+            self._system.components.spawn(create, name="program-limits")
+
+    async def take_over_joined_nodes(self, names: Collection[str]) -> None:
+        """Raises ConfigurationError if ``kube join`` or ``kube kubelet`` runs one of these nodes."""
+        from kube.cluster import node_owner  # noqa: PLC0415  # lazy import: a new cluster has no such nodes
+
+        reader = self._api.reader
+        with suppress(ApiError):  # the kubelet reports whatever blocks its Node
+            nodes = (
+                [await reader.get(Node, min(names))] if len(names) == 1 else await self._list_with_retry(Node)
+            )
+            for node in nodes:
+                if node.metadata.name in names and node.metadata.annotations.get(node_owner.OWNER):
+                    await node_owner.take_over(reader, node, self._system.clock)
+
     async def recover_program_files(self) -> None:
         if self._config.programs and self._config.nodes_dir is not None:
             self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
 
-    async def check_volume_files(self) -> None:
+    async def check_volume_files(self, *, has_peers: bool) -> None:
         from kube.cluster.volume_files import check_volume_files  # noqa: PLC0415  # lazy import: only restarts need it
 
         volumes = await self._list_with_retry(PersistentVolume)
         pods = await self._list_with_retry(Pod) if volumes else ()
-        await check_volume_files(self._config, self._store, volumes, pods)
+        own = None
+        if has_peers:
+            names = {each.node_name for each in self.configs}
+            own = [each for each in await self._list_with_retry(Node) if each.metadata.name in names]
+        await check_volume_files(self._config, self._store, volumes, pods, own)
 
     async def record_programs(self) -> None:
         """Stores which images have programs, if the nodes of another process could ever see this cluster."""

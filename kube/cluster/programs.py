@@ -95,7 +95,7 @@ class ClusterPrograms:
             self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
             if self._config.store is not None and self._config.data_dir is None:
                 get_logger(USER).warning(
-                    "the files of PersistentVolumes will be lost when this cluster stops: use data_dir instead of store"
+                    "the files of PersistentVolumes will be lost when this cluster stops: pass data_dir too"
                 )
         return self._volumes
 

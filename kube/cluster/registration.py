@@ -2,23 +2,29 @@
 election identity.
 """
 
-from collections.abc import Sequence
-from functools import partial
-from typing import Final
+from collections.abc import Collection, Sequence
+from socket import gethostname
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from kube.actors.elected import LeaderElectionSettings, new_leader_election_identity
-from kube.apiserver.coordination.control_planes import ControlPlaneRegistration, ControlPlaneRegistry
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.process.pids import unique_process_id
 from kube.cluster.config import ClusterConfig
-from kube.kubelet.config import NODE_PREFIX, KubeletConfig, parse_generated_node_number
-from kube.store.kv import Store, prefix_end
+from kube.cluster.control_planes import (
+    DIRECTORY_PLACE_PREFIX,
+    IN_STORE_PROCESS,
+    ControlPlaneRegistration,
+    ControlPlaneRegistry,
+)
+from kube.kubelet.config import KubeletConfig
+from kube.store.kv import Store
 
-NODE_KEY_PREFIX: Final = b"/registry/minions/"
+if TYPE_CHECKING:
+    from kube.cluster.directory import DirectoryIdentity
 
 
 class Registration(Struct, kw_only=True):
@@ -29,10 +35,17 @@ class Registration(Struct, kw_only=True):
     is_alone: bool = True
     """Whether no other control plane is running."""
     predecessors: tuple[str, ...] = ()
-    node_names: Sequence[str] = ()
-    """The generated names of its nodes, in this run and earlier ones."""
+    node_names: Collection[str] = ()
+    """The names of its nodes, in this run and earlier ones."""
     candidacy: LeaderElectionSettings | None = None
     """None means no leader election."""
+    registry: ControlPlaneRegistry | None = None
+    """None if the store is private and new."""
+
+    async def claim_nodes(self, configs: Sequence[KubeletConfig]) -> None:
+        """Raises ConfigurationError if another control plane owns one of them."""
+        if self.registry is not None and configs:
+            await self.registry.claim_nodes([each.node_name for each in configs])
 
 
 async def register_control_plane_instance(
@@ -41,6 +54,8 @@ async def register_control_plane_instance(
     session: KeepAliveLeaseSession | None,
     clock: Clock,
     rng: SeededRandom,
+    *,
+    directory: "DirectoryIdentity | None",
 ) -> Registration:
     identity = new_leader_election_identity(rng.fork("identity"))
     result = Registration(
@@ -48,27 +63,20 @@ async def register_control_plane_instance(
     )
     if config.may_have_existing_data:
         process = unique_process_id() if config.clock is None else ""
-        me = ControlPlaneRegistration(
-            identity=identity, place=config.stable_control_plane_id(), process=process
-        )
-        wanted = len(config.runtimes_by_node_index())
-        registry = ControlPlaneRegistry(store, session, clock)
-        entered = await registry.register(me, wanted, partial(_read_node_numbers, store))
-        numbers = entered.assigned_node_indexes()
-        result.configs = config.node_configs(numbers)
-        result.node_names = [f"{NODE_PREFIX}{number}" for number in numbers]
-        result.predecessors = entered.predecessors
-        if config.is_store_shared:
-            result.is_alone = await registry.list_live_identities() <= {identity, *entered.predecessors}
+        place, former_place = config.stable_control_plane_id(), ""
+        if directory is not None:
+            former_place = IN_STORE_PROCESS if directory.was_moved else place
+            place = DIRECTORY_PLACE_PREFIX + directory.id
+        location = gethostname() if config.data_dir is None else f"{gethostname()}:{str(config.data_dir)!r}"
+        me = ControlPlaneRegistration(identity=identity, place=place, process=process, location=location)
+        registry = result.registry = ControlPlaneRegistry(store, session, clock, me)
+        await registry.register(len(config.runtimes_by_node_index()), former_place)
+        result.configs = config.node_configs(registry.own.assigned_node_indexes())
+        result.node_names = registry.own.list_node_names()
+        result.predecessors = registry.own.predecessors
+        result.is_alone = await registry.is_alone()
     if (election := config.resolve_leader_election_config()) is not None:
         result.candidacy = LeaderElectionSettings(
             identity=identity, config=election, predecessors=result.predecessors
         )
     return result
-
-
-async def _read_node_numbers(store: Store) -> set[int]:
-    """Returns the numbers of the stored Nodes. Reads only keys, so that an undecodable Node does not block startup."""
-    found = await store.range(NODE_KEY_PREFIX, prefix_end(NODE_KEY_PREFIX), keys_only=True)
-    names = [kv.key.removeprefix(NODE_KEY_PREFIX).decode() for kv in found.kvs]
-    return {number for name in names if (number := parse_generated_node_number(name)) is not None}

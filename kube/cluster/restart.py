@@ -1,4 +1,4 @@
-"""Removes the stored traces of what ended with the previous process, before any component starts.
+"""Removes the stored traces of what ended with a process: the previous one, or another control plane.
 
 Every step can be repeated, because this process may be killed too. docs/start/embedding.md lists what a
 restart restores and removes.
@@ -25,14 +25,16 @@ from kube.api.types.core_v1 import Endpoints, Node, Pod, ReplicationController, 
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
-from kube.apiserver.webhook.in_process import DOMAIN
+from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions
 from kube.base.logging import USER, get_logger
 from kube.client.typed import TypedClient
 from kube.cluster import stale_status
+from kube.cluster.node_owner import OWNER
 from kube.cluster.nodes import list_with_retry
 from kube.cluster.out_of_service import return_to_service
 from kube.cluster.registration import Registration
 from kube.cluster.stored_nodes import StoredNodes
+from kube.sdk.webhooks.replicas import has_replica_record, remove_replicas
 
 _SIMULATED = "simulated://"
 
@@ -44,7 +46,10 @@ class RestartCleanup:
         controllers: Collection[str],
         now: float,
         report_progress: Callable[[], None],
+        may_write: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
+        """``may_write`` is asked between each list and its writes, because another control plane may return."""
+        self._may_write = may_write
         self._client = client
         self._controllers = controllers
         self._now = now
@@ -52,12 +57,13 @@ class RestartCleanup:
 
     async def run(self, registration: Registration, stored: StoredNodes, starting: Collection[str]) -> None:
         """``starting`` has the names of the nodes that this process runs. Raises ApiError if a list fails."""
-        if registration.is_alone:
-            await self._remove_in_process_webhooks()
+        await self._remove_in_process_webhooks(registration)
         nodes = await list_with_retry(self._client, Node)
         pods = await list_with_retry(self._client, Pod)
         previous = {*registration.node_names, *starting}
-        if registration.owns_store:
+        # A node that this process no longer runs may have joined the cluster since.
+        previous -= {each.metadata.name for each in nodes if each.metadata.annotations.get(OWNER)}
+        if registration.is_alone:
             previous |= {each.metadata.name for each in nodes if _ran_in_process(each)}
         simulated = {each.spec.node_name for each in pods if _has_simulated_container(each)}
         if registration.is_alone:  # the pods of a deleted Node are only collected after a while
@@ -66,24 +72,17 @@ class RestartCleanup:
         fake = {each.metadata.name for each in nodes if "kwok.x-k8s.io/node" in each.metadata.annotations}
         if registration.is_alone and "kwok" in self._controllers:
             previous |= fake & simulated
+        if registration.registry is not None and not registration.owns_store:
+            previous -= await registration.registry.list_foreign_nodes()
         if not previous:
             return
-        lost = [each for each in pods if each.spec.node_name in previous]
-        await self._correct(lost, partial(stale_status.mark_containers_lost, now=self._now))
-        await self._correct_workloads(
-            lost, [each for each in pods if each.spec.node_name not in previous and is_pod_ready(each)]
-        )
-        await self._correct_endpoints({each.metadata.uid for each in lost})
+        await self._correct_pods(pods, previous, is_alone=registration.is_alone)
         dropped = previous.difference(starting, fake)
-        await self._retire_nodes([each for each in nodes if each.metadata.name in dropped])
-        # A cluster that is only opened to be read must keep its pods.
-        evicted = dropped if starting and "nodelifecycle" in self._controllers else ()
-        await self._write_each(
-            [each.metadata for each in lost if each.spec.node_name in evicted and _is_replaceable(each)],
-            lambda meta: self._client.delete(
-                Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0
-            ),
-        )
+        dropped_nodes = [each for each in nodes if each.metadata.name in dropped]
+        _warn_of_dropped_nodes(dropped_nodes)
+        await self._retire_nodes(dropped_nodes)
+        if starting:  # a cluster that is only opened to be read must keep its pods
+            await self._evict_pods(pods, dropped)
 
         async def power_on(name: str) -> None:
             with ignoring_errors(is_not_found):
@@ -92,26 +91,61 @@ class RestartCleanup:
 
         await self._write_each([name for name in await stored.list_evicted() if name in starting], power_on)
 
-    async def _remove_in_process_webhooks(self) -> None:
+    async def retire(self, names: Collection[str], *, evict: bool) -> None:
+        """Reports that the nodes of a control plane have ended with it. Raises ApiError or StoreError."""
+        nodes = [
+            each
+            for each in await list_with_retry(self._client, Node)
+            if each.metadata.name in names and not each.metadata.annotations.get(OWNER)
+        ]
+        if not nodes:
+            return
+        names = {each.metadata.name for each in nodes}
+        pods = await list_with_retry(self._client, Pod)
+        await self._correct_pods(pods, names, is_alone=False)
+        await self._retire_nodes(nodes)
+        if evict:
+            _warn_of_dropped_nodes(nodes)
+            await self._evict_pods(pods, names)
+
+    async def _correct_pods(self, pods: Sequence[Pod], ended: Collection[str], *, is_alone: bool) -> None:
+        lost = [each for each in pods if each.spec.node_name in ended]
+        still_ready = [each for each in pods if each.spec.node_name not in ended and is_pod_ready(each)]
+        await self._correct(lost, partial(stale_status.mark_containers_lost, now=self._now))
+        if lost or is_alone:
+            await self._correct_workloads(lost, still_ready, is_alone=is_alone)
+            await self._correct_endpoints({each.metadata.uid for each in lost})
+
+    async def _evict_pods(self, pods: Sequence[Pod], nodes: Collection[str]) -> None:
+        async def delete(meta: ObjectMeta) -> None:
+            same = Preconditions(uid=meta.uid)
+            await self._client.delete(
+                Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0, preconditions=same
+            )
+
+        if "nodelifecycle" in self._controllers:
+            evicted = [
+                each.metadata for each in pods if each.spec.node_name in nodes and _is_replaceable(each)
+            ]
+            await self._write_each(evicted, delete)
+
+    async def _remove_in_process_webhooks(self, registration: Registration) -> None:
         """An Operator does this when it stops, unless it is killed. It can't run again before the start returns."""
+        ended = None if registration.owns_store else registration.predecessors
 
         async def remove_from(configuration: Any) -> None:
-            kept = tuple(
-                each for each in configuration.webhooks if f"{DOMAIN}/" not in (each.client_config.url or "")
-            )
-            if len(kept) == len(configuration.webhooks):
-                return
-            if kept:
-                await self._client.update(replace(configuration, webhooks=kept))
-            else:
-                await self._client.delete(type(configuration), configuration.metadata.name)
+            # An Operator of release 0.7.0 writes no record.
+            if registration.is_alone or has_replica_record(configuration):
+                await remove_replicas(self._client, type(configuration), configuration.metadata.name, ended)
 
         await self._write_each(await list_with_retry(self._client, MutatingWebhookConfiguration), remove_from)
         await self._write_each(
             await list_with_retry(self._client, ValidatingWebhookConfiguration), remove_from
         )
 
-    async def _correct_workloads(self, lost: Sequence[Pod], still_ready: Sequence[Pod]) -> None:
+    async def _correct_workloads(
+        self, lost: Sequence[Pod], still_ready: Sequence[Pod], *, is_alone: bool
+    ) -> None:
         ready = Counter(uid for pod in still_ready for uid in _list_owner_uids(pod))
         affected = {uid for pod in lost for uid in _list_owner_uids(pod)}
         for replica_set in await list_with_retry(self._client, ReplicaSet):
@@ -129,7 +163,8 @@ class RestartCleanup:
         }
         for kind in limits:
             owners = await list_with_retry(self._client, kind)
-            if kind.__name__.lower() not in self._controllers:  # users may have written these statuses
+            # Users or running controllers may have written the other statuses.
+            if not is_alone or kind.__name__.lower() not in self._controllers:
                 owners = [each for each in owners if each.metadata.uid in affected]
             await self._correct(owners, lambda each: limits[type(each)](each, ready[each.metadata.uid]))
         if "disruption" in self._controllers:
@@ -155,13 +190,6 @@ class RestartCleanup:
             await self._correct(managed, partial(remove, pod_uids=pod_uids), self._client.update)
 
     async def _retire_nodes(self, nodes: Sequence[Node]) -> None:
-        if newly_gone := [each.metadata.name for each in nodes if is_node_ready(each)]:
-            get_logger(USER).warning(
-                "nodes of the previous run are no longer configured, so their pods can't run there: "
-                "add them again, or delete their Node objects",
-                count=len(newly_gone),
-                names=", ".join(newly_gone[:10]),
-            )
         await self._correct(nodes, partial(stale_status.mark_kubelet_gone, now=self._now))
         if "nodelifecycle" in self._controllers:  # it removes the taint if the node returns
             await self._write_each([each.metadata.name for each in nodes], self._taint_as_unreachable)
@@ -169,7 +197,7 @@ class RestartCleanup:
     async def _taint_as_unreachable(self, name: str) -> None:
         """Otherwise, the scheduler could bind pods to the node before the controller has seen it."""
         node = await self._client.get(Node, name)
-        if not any(each.key == UNREACHABLE for each in node.spec.taints):
+        if not is_node_ready(node) and not any(each.key == UNREACHABLE for each in node.spec.taints):
             taints = (*node.spec.taints, Taint(key=UNREACHABLE, effect="NoSchedule"))
             await self._client.update(replace(node, spec=replace(node.spec, taints=taints)))
 
@@ -194,13 +222,26 @@ class RestartCleanup:
                 await write(item)
             self._report_progress()
 
-        results = await gather_api_calls([partial(write_one, each) for each in items])
+        writes = [partial(write_one, each) for each in items]
+        if writes and self._may_write is not None and not await self._may_write():
+            return
+        results = await gather_api_calls(writes)
         if errors := [each for each in results if each is not None]:
             get_logger(USER).warning(
                 "some objects could not be updated, and still describe the previous run",
                 count=len(errors),
                 error=str(errors[0]),
             )
+
+
+def _warn_of_dropped_nodes(nodes: Sequence[Node]) -> None:
+    if newly_gone := [each.metadata.name for each in nodes if is_node_ready(each)]:
+        get_logger(USER).warning(
+            "nodes of the previous run are no longer configured, so their pods can't run there: "
+            "add them again, or delete their Node objects",
+            count=len(newly_gone),
+            names=", ".join(newly_gone[:10]),
+        )
 
 
 def _ran_in_process(node: Node) -> bool:

@@ -2,16 +2,22 @@
 
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from kube.actors.embedded_store import connect_to_etcd, create_store, serve_etcd_api
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
+from kube.base.on_demand import LazyModule
 from kube.cluster.config import ClusterConfig
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
 from kube.store.kv import Store
+
+if TYPE_CHECKING:
+    from kube.cluster import directory as directories
+else:
+    directories = LazyModule("kube.cluster.directory")
 
 
 class ClusterStore:
@@ -22,6 +28,8 @@ class ClusterStore:
     def __init__(self, config: ClusterConfig) -> None:
         self.etcd_address: tuple[str, int] | None = None
         """The address of the store's gRPC server, if there is one."""
+        self.directory: directories.DirectoryIdentity | None = None
+        """Set if the cluster has both an external store and a data directory."""
         self._config = config
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
@@ -33,7 +41,10 @@ class ClusterStore:
         EtcdURLError, MissingGrpcDependencyError or SnapshotError.
         """
         given = self._config.store
+        path = cast("Path | None", self._config.data_dir)
         if given is None:
+            if path is not None:
+                directories.require_own_store(path)
             return await self._start_local_store(system, rng)
         if isinstance(given, (str, Etcd3Config)):
             given = await connect_to_etcd(given, system.clock, self._parts)
@@ -41,6 +52,8 @@ class ClusterStore:
         if (callbacks := getattr(given, "failure_callbacks", None)) is not None:
             callbacks.append(system.on_root_failed)
             self._front.callback(callbacks.remove, system.on_root_failed)
+        if path is not None:
+            self.directory = await directories.open_directory(path, given, self._parts)
         return given
 
     async def stop_etcd_server(self) -> None:

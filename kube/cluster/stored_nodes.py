@@ -14,7 +14,8 @@ from msgspec.structs import replace
 from kube.apimachinery import serializer
 from kube.base.logging import USER, get_logger
 from kube.cluster.config import default_node_config
-from kube.cluster.registration import NODE_KEY_PREFIX, Registration
+from kube.cluster.control_planes import NODE_KEY_PREFIX
+from kube.cluster.registration import Registration
 from kube.kubelet.config import KubeletConfig
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store, prefix_end
@@ -61,7 +62,7 @@ class StoredNodes:
                     f"the node {name.decode()} can't be restored: add it again", error=str(error)
                 )
                 continue
-            if me.owns_store or record.control_plane in me.predecessors:
+            if me.owns_store or record.control_plane in me.predecessors or name.decode() in me.node_names:
                 added.append(record.config)
         added = _resolve_address_conflicts(added, me.configs)
         with suppress(NoSpaceError):  # a few predecessors are remembered, so the next start can do this

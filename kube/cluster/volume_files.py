@@ -1,10 +1,11 @@
 """Compares the stored PersistentVolumes with their directories, which a backup of the store does not contain."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from kube.api.types.core_v1 import PersistentVolume, Pod
+from kube.api.helpers.node_affinity import matches_selector
+from kube.api.types.core_v1 import Node, PersistentVolume, Pod
 from kube.base.logging import USER, get_logger
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cri.programs.directories import VOLUMES_DIR_NAME
@@ -23,9 +24,16 @@ async def record_volume_use(store: Store, directory_name: str) -> None:
 
 
 async def check_volume_files(
-    config: ClusterConfig, store: Store, volumes: Iterable[PersistentVolume], pods: Iterable[Pod]
+    config: ClusterConfig,
+    store: Store,
+    volumes: Iterable[PersistentVolume],
+    pods: Iterable[Pod],
+    own_nodes: Sequence[Node] | None,
 ) -> None:
-    """Warns of each volume whose files are missing, and of files without a volume."""
+    """Warns of each volume whose files are missing, and of files without a volume.
+
+    ``own_nodes`` is given if other control planes may have volumes too.
+    """
     folder = None if config.nodes_dir is None else config.nodes_dir / VOLUMES_DIR_NAME
     present = set() if folder is None else {each.name for each in folder.glob("*-*")}
     records = await store.range(_USED_PREFIX, prefix_end(_USED_PREFIX))
@@ -35,6 +43,8 @@ async def check_volume_files(
     for volume in volumes:
         name = program_directory_name(volume)
         expected.add(name)
+        if own_nodes is not None and not _is_tied_to(volume, own_nodes):
+            continue
         reference = volume.spec.claim_ref
         claim = () if reference is None else (reference.namespace, reference.name)
         if name not in present and (name in recorded or claim in mounted):
@@ -55,6 +65,13 @@ async def check_volume_files(
         await record_volume_use(store, name)
     for name in sorted(recorded - expected):
         await store.delete_range(_USED_PREFIX + name.encode())
+
+
+def _is_tied_to(volume: PersistentVolume, nodes: Iterable[Node]) -> bool:
+    affinity = volume.spec.node_affinity
+    if affinity is None or affinity.required is None:
+        return False
+    return any(matches_selector(affinity.required, each) for each in nodes)
 
 
 def _iter_used_claims(pod: Pod) -> Iterator[str]:

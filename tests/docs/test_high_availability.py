@@ -29,7 +29,7 @@ SERVERS = {
 
 def commands() -> list[str]:
     found = re.findall(r"^```sh\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
-    return [line for block in found for line in block.splitlines()]
+    return [line for block in found for line in block.replace("\\\n", "").splitlines()]
 
 
 @pytest.fixture

@@ -48,8 +48,3 @@ async def test_a_start_that_is_cancelled_at_any_moment_leaves_the_directory_free
         assert outcome is None or isinstance(outcome, asyncio.CancelledError)
         await cluster.stop()
         assert threading.active_count() == threads
-
-
-def test_a_data_directory_cannot_be_combined_with_another_store() -> None:
-    with pytest.raises(ValueError, match="data_dir is for a store in this process"):
-        Cluster(data_dir="d", store="etcd://localhost")

@@ -12,7 +12,6 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.stored_ca import KEY
 from kube.base.clock import SystemClock
-from kube.cluster.cluster import ClusterConfig
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.errors import UnreachableError
 from kube.etcd.client.store import Etcd3Store
@@ -155,8 +154,3 @@ async def test_an_etcd_that_stops_is_reported_and_work_continues_when_it_returns
         await cluster.client.create(config_map("found"))
         await cluster.client.create(deployment("more", 2), namespace="default")
         await running_pods(cluster, 4)
-
-
-def test_a_directory_and_an_etcd_are_not_both_the_store() -> None:
-    with pytest.raises(ValueError, match="store"):
-        ClusterConfig(store="etcd://host", data_dir="cluster")

@@ -1,1 +1,1 @@
-"""State shared by the control planes that use one store: identities, sessions, write fencing and the CA."""
+"""State shared by the control planes that use one store: sessions, write fencing and the CA."""

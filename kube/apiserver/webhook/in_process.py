@@ -18,7 +18,11 @@ Handlers = dict[str, list[Handler]]
 class InProcessWebhooks:
     """Lets an ``Operator`` register its webhooks with an embedded cluster."""
 
-    def __init__(self, handlers: Handlers, lasting_transport: Transport | None = None) -> None:
+    def __init__(
+        self, handlers: Handlers, lasting_transport: Transport | None = None, *, control_plane: str = ""
+    ) -> None:
         """With ``lasting_transport``, webhooks use that transport, and stay when their operator stops."""
         self.handlers = handlers
         self.lasting_transport = lasting_transport
+        self.control_plane = control_plane
+        """The identity of this control plane, if others can share its store."""

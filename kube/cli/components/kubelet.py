@@ -7,7 +7,8 @@ import click
 
 from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cli_options, run_component
-from kube.cli.components.node import start_node
+from kube.cli.components.node import lock_node_directory, start_node
+from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.options import add_image_registry_options, port_option, runtime_option
 from kube.cli.flags.programs import add_image_rule_options, load_image_rules
 from kube.client.http.transport import HTTPTransport
@@ -28,6 +29,11 @@ from kube.kubelet.config import KubeletConfig
     default="",
     help="A file, or a directory of files, with static pods.",
 )
+@click.option(
+    "--data-dir",
+    type=DATA_DIRECTORY,
+    help="The directory for the node's volumes.  [default: a temporary one]",
+)
 def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
     kubeconfig: Path | None,
     log_level: str,
@@ -40,8 +46,10 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
     programs: tuple[str, ...],
     programs_file: Path | None,
     pod_manifest_path: str,
+    data_dir: Path | None,
 ) -> None:
     """Run a standalone node against an API server."""
+    data_dir = None if data_dir is None else data_dir.expanduser()
     rules = load_image_rules(programs, programs_file)
     registries = RegistrySettings.from_options(plain_http, registry_mirrors)
 
@@ -49,7 +57,10 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
         config = KubeletConfig(
             node_name=node_name, node_ip=node_ip, runtime=runtime, static_pod_path=pod_manifest_path
         )
-        await start_node(system, transport, stack, config, port, rules=rules, registries=registries)
+        folder = None if data_dir is None else lock_node_directory(data_dir, node_name, stack)
+        await start_node(
+            system, transport, stack, config, port, folder=folder, rules=rules, registries=registries
+        )
         say(RUNNING_MESSAGE)
 
     run_component(f"node {node_name}", kubeconfig, log_level, start)

@@ -2,27 +2,42 @@
 
 import errno
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
+from functools import cache, partial
 from ipaddress import ip_address
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kube.actors.node.kubelet_api import KubeletApi
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
+from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.helpers.nodes import KUBELET_PORT
+from kube.api.helpers.volumes import pod_pvc_keys
+from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.config_files import ConfigurationError
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.server import ListenError
-from kube.cli.errors import CommandError
+from kube.base.clock import Clock
+from kube.cli.errors import CommandError, warn
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
+from kube.cluster import node_owner
+from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.program_records import ProgramRecords
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import PodProgram
+from kube.store.wal.disk import DirectoryLockedError, OsDisk
+
+if TYPE_CHECKING:
+    from kube.cri.programs.runner import HostProgramRunner
 
 
 async def start_node(
@@ -40,29 +55,40 @@ async def start_node(
     """Starts the node and returns once its Node is registered. Raises CommandError.
 
     - ``port`` is the kubelet's port. It defaults to 10250, or to a free port if 10250 is taken.
-    - ``folder`` holds the files of real containers.
-    - ``lasting`` makes those containers outlive this process.
+    - ``folder`` holds the files of pods and volumes. It comes from ``lock_node_directory``.
+    - ``lasting`` makes real containers outlive this process.
     - ``rules`` select the host programs that pods may run.
 
     Close ``stack`` only after the actor system has stopped.
     """
     client, rng = TypedClient(transport), system.rng
+    name, owner = config.node_name, node_owner.describe_owner(folder)
+    await _take_over_node(client, config, system.clock, folder)
+    if folder is not None and (rules or config.runtime not in ("", SIMULATED)):
+        with suppress(ApiError):
+            await _warn_of_missing_volumes(client, name, folder)
+    config = replace(config, annotations={**config.annotations, node_owner.OWNER: owner})
+    if not lasting:
+        stack.push_async_callback(node_owner.release, client, name, owner, system.clock)
     api = KubeletApi(client, transport.connection.ca, system.clock, rng.fork("certificates"))
     stack.push_async_callback(api.aclose)
     broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"))
     stack.push_async_callback(broadcaster.aclose)
     config = replace(config, port=await _start_kubelet_api_listener(api, config.node_ip, port))
-    programs = None
+    programs = open_volumes = None
     if rules:
-        from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
-
-        connection = transport.connection
-        programs = HostProgramRunner(
-            rules, system.clock, lambda: (connection.server, connection.ca), PodProgram
-        )
+        programs = await _create_program_runner(system.clock, transport, rules, name, folder)
         stack.push_async_callback(programs.aclose)
+        open_volumes = cache(partial(_open_volumes, system, transport, programs.directories))
+        if folder is not None and (folder / VOLUMES_DIR_NAME).is_dir() and config.runtime in ("", SIMULATED):
+            open_volumes()
     shared = SimulatedNodes(
-        client, broadcaster, rng.fork("nodes"), programs, program_records=ProgramRecords(rules)
+        client,
+        broadcaster,
+        rng.fork("nodes"),
+        programs,
+        open_volumes=open_volumes,
+        program_records=ProgramRecords(rules),
     )
     if config.runtime in ("", SIMULATED):
         node: KubeletNode = shared.create_node(config)
@@ -81,10 +107,83 @@ async def start_node(
             registries=registries,
         )
     await node.start(system)
+    system.components.spawn(partial(node_owner.OwnerWatcher, client, name, owner), name=f"owner-{name}")
     # A node with real containers serves the kubelet API already. For any other node, start serving it now.
     if api.kubelet is None and node.server is not None:
         api.serve(node.server, node.config)
     return api
+
+
+async def _create_program_runner(
+    clock: Clock, transport: HTTPTransport, rules: Sequence[ImageRule], name: str, folder: Path | None
+) -> "HostProgramRunner":
+    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
+
+    directories = PodDirectories(None if folder is None else Path.cwd() / folder)
+    if folder is not None:
+        with suppress(ApiError):  # the node must also start while the API server is down
+            pods = await TypedClient(transport).list(Pod, field_selector=f"spec.nodeName={name}")
+            directories.recover({each.metadata.uid for each in pods})
+    connection = transport.connection
+    return HostProgramRunner(
+        rules, clock, lambda: (connection.server, connection.ca), PodProgram, directories=directories
+    )
+
+
+def _open_volumes(
+    system: ActorSystem, transport: HTTPTransport, directories: PodDirectories
+) -> ProvisionedVolumes:
+    """From now on, the files of deleted PersistentVolumes are removed. Raises OSError."""
+    from kube.kubelet.volumes.host_programs import open_provisioned_volumes  # noqa: PLC0415  # lazy import: few nodes run host programs
+
+    volumes = open_provisioned_volumes(directories)
+    if directories.kept is None:
+        warn(["the files of PersistentVolumes will be lost when this node stops: pass --data-dir"])
+    else:
+        system.components.spawn(partial(VolumeReclaimer, transport, volumes), name="program-volume-reclaimer")
+    return volumes
+
+
+async def _take_over_node(
+    client: TypedClient, config: KubeletConfig, clock: Clock, folder: Path | None
+) -> None:
+    """Raises CommandError if another process runs the node."""
+    try:
+        # If the API server is down, the previous owner stops when it sees this one's registration.
+        with suppress(ApiError):
+            await node_owner.take_over(client, await client.get(Node, config.node_name), clock, folder)
+            if config.runtime in ("", SIMULATED):  # real containers may have been kept
+                await node_owner.report_lost_containers(client, config.node_name, clock.now())
+    except ConfigurationError as error:
+        raise CommandError(str(error)) from None
+
+
+async def _warn_of_missing_volumes(client: TypedClient, name: str, folder: Path) -> None:
+    if (folder / VOLUMES_DIR_NAME).is_dir():
+        return
+    pods = await client.list(Pod, field_selector=f"spec.nodeName={name}")
+    if claims := sorted({key for pod in pods if pod.status.start_time for key in pod_pvc_keys(pod)}):
+        warn(
+            [
+                f"{folder} has no files for {', '.join(claims)}, so pods get empty volumes: use the node's earlier --data-dir"
+            ]
+        )
+
+
+def lock_node_directory(path: Path, name: str, stack: AsyncExitStack) -> Path:
+    """Locks a ``--data-dir`` until ``stack`` is closed, and returns the folder for ``start_node``. Raises CommandError."""
+    try:
+        disk = OsDisk(path)
+        disk.lock()
+    except DirectoryLockedError as error:
+        raise CommandError(
+            f"the node {name} runs on this machine already (process {error.pid}); "
+            "choose another name with --node-name, and give each node its own --data-dir"
+        ) from None
+    except OSError as error:
+        raise CommandError(f"cannot write {path}: {error.strerror}; name a --data-dir") from None
+    stack.callback(disk.close)
+    return path / "machine"
 
 
 async def _start_kubelet_api_listener(api: KubeletApi, node_ip: str, port: int | None) -> int:

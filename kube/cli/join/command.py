@@ -47,7 +47,7 @@ API_PORT: Final = 6443
 @click.option(
     "--data-dir",
     type=DATA_DIRECTORY,
-    help=f"The directory for the node's certificate.  [default: {FOLDER}/NAME]",
+    help=f"The directory for the node's certificate and volumes.  [default: {FOLDER}/NAME]",
 )
 @click.option(
     "--keep-containers",

@@ -20,7 +20,7 @@ from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.cli.components.component import create_cause_factory
-from kube.cli.components.node import start_node
+from kube.cli.components.node import lock_node_directory, start_node
 from kube.cli.errors import CommandError
 from kube.cli.join.node_identity import FILE, NodeIdentity
 from kube.cli.runner import install_stop_handlers, run_until_stopped
@@ -41,7 +41,6 @@ from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, KubeletConfig
-from kube.store.wal.disk import DirectoryLockedError, OsDisk
 from kube.tracing.options import TracingOptions
 
 SIGN_SECONDS: Final = 60.0
@@ -82,18 +81,8 @@ async def run_node_until_stopped(wanted: JoinOptions) -> None:
 @asynccontextmanager
 async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
     """Runs the node for the duration of the block. Raises CommandError."""
-    disk = OsDisk(wanted.folder)
-    try:
-        disk.lock()
-    except DirectoryLockedError as error:
-        raise CommandError(
-            f"the node {wanted.name} runs on this machine already (process {error.pid}); "
-            "choose another name with --node-name"
-        ) from None
-    except OSError as error:
-        raise CommandError(f"cannot write {wanted.folder}: {error.strerror}; name a --data-dir") from None
     async with AsyncExitStack() as stack:
-        stack.callback(disk.close)
+        folder = lock_node_directory(wanted.folder, wanted.name, stack)
         clock = SystemClock()
         identity = await _load_or_bootstrap_identity(wanted, clock.now())
         own = create_cause_factory(wanted.tracing, clock, stack)
@@ -114,7 +103,7 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
                 stack,
                 config,
                 wanted.port,
-                folder=wanted.folder / "machine",
+                folder=folder,
                 lasting=wanted.keep_containers,
                 rules=wanted.rules,
                 registries=wanted.registries,

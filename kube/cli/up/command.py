@@ -86,7 +86,8 @@ GROUPS: Final = {
     "--data-dir",
     type=DATA_DIRECTORY,
     metavar="DIR",
-    help="Store everything in this directory, so that the next start continues with it.  [default: in memory]",
+    help="Store everything in this directory, so that the next start continues with it. With --store, it holds "
+    "only the nodes and their volumes.  [default: in memory]",
 )
 @click.option(
     "--from",
@@ -297,10 +298,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if store is not None:
         if click.get_current_context().get_parameter_source("replicas") is not ParameterSource.DEFAULT:
             raise click.UsageError("--replicas is for a store in this process: leave it out with --store")
-        if data_dir is not None:
-            raise click.UsageError(
-                "--data-dir is for a store in this process, --store for one elsewhere: give only one of them"
-            )
         if etcd_port is not None:
             raise click.UsageError(
                 "--etcd-port is for a store in this process: with --store, use that etcd's own port"

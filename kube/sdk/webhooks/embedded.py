@@ -2,24 +2,34 @@
 
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
+from typing import Any, Final
 
+from kube.api.types.admissionregistration_v1 import (
+    MutatingWebhookConfiguration,
+    ValidatingWebhookConfiguration,
+)
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.apimachinery.errors import AlreadyExistsError, ApiError
+from kube.apimachinery import serializer
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.webhook.in_process import DOMAIN, InProcessWebhooks
 from kube.base.logging import USER, get_logger
 from kube.client.errors import ClientClosedError
+from kube.client.typed import TypedClient
 from kube.sdk.client import Client
 from kube.sdk.webhooks import configuration
 from kube.sdk.webhooks.configuration import Address, Route
+from kube.sdk.webhooks.replicas import add_replica, remove_replicas
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Admission
+
+_KINDS: Final[tuple[type[Any], ...]] = (MutatingWebhookConfiguration, ValidatingWebhookConfiguration)
 
 
 @asynccontextmanager
 async def serve_in_process(
     name: str, routes: Mapping[str, Route], client: Client, cluster: InProcessWebhooks
 ) -> AsyncIterator[None]:
-    """The admission configurations exist during the block. A CRD keeps its conversion afterwards, because without
+    """The admission configurations exist while any replica runs. A CRD keeps its conversion afterwards, because without
     one the server would return wrong data instead of an error.
     """
     if cluster.lasting_transport is not None:
@@ -30,12 +40,12 @@ async def serve_in_process(
     reviewer = Reviewer(routes, client)
     replicas.append(reviewer)
     try:
-        await _install(name, routes, client)
+        await _install(name, routes, client, cluster.control_plane)
         yield
     finally:
         if cluster.lasting_transport is None:
             if len(replicas) == 1:
-                await _uninstall(name, client)
+                await _uninstall(name, client, cluster.control_plane)
             replicas.remove(reviewer)
             if not replicas:
                 del cluster.handlers[name + DOMAIN]
@@ -52,7 +62,7 @@ def _identify(routes: Mapping[str, Route]) -> dict[str, object]:
     }
 
 
-async def _install(name: str, routes: Mapping[str, Route], client: Client) -> None:
+async def _install(name: str, routes: Mapping[str, Route], client: Client, identity: str) -> None:
     address = Address(url=f"https://{name}{DOMAIN}")
     for crd, conversion in configuration.build_conversions(routes, address).items():
         patch = [{"op": "add", "path": "/spec/conversion", "value": conversion}]
@@ -61,20 +71,20 @@ async def _install(name: str, routes: Mapping[str, Route], client: Client) -> No
         each["kind"]: each for each in configuration.build_admission_configurations(name, routes, address)
     }
     # A process that was killed has left its configurations in the data directory.
-    for kind in configuration.CONFIGURATION_KINDS.values():
-        if kind not in wanted:
-            await client.delete(kind, name, missing_ok=True)
-            continue
-        try:
-            await client.create(wanted[kind])
-        except AlreadyExistsError:
-            await client.patch(kind, name, {"webhooks": wanted[kind]["webhooks"]}, type="merge")
+    typed = TypedClient(client.transport)
+    for kind in _KINDS:
+        if tree := wanted.get(kind.__name__):
+            written = await add_replica(typed, serializer.decode(kind, serializer.encode(tree)), identity)
+            if identity:  # admission reads the watch cache, which lags behind an external store
+                await typed.get(kind, name, resource_version=written.metadata.resource_version)
+        else:
+            await remove_replicas(typed, kind, name, (identity,) if identity else None)
 
 
-async def _uninstall(name: str, client: Client) -> None:
-    for kind in configuration.CONFIGURATION_KINDS.values():
+async def _uninstall(name: str, client: Client, identity: str) -> None:
+    for kind in _KINDS:
         try:
             with suppress(ClientClosedError):
-                await client.delete(kind, name, missing_ok=True)
+                await remove_replicas(TypedClient(client.transport), kind, name, (identity,))
         except ApiError as error:
-            get_logger(USER).warning(f"cannot delete the {kind} {name}", error=str(error))
+            get_logger(USER).warning(f"cannot delete the {kind.__name__} {name}", error=str(error))
