@@ -9,7 +9,6 @@ from kube.actors.node.machine import KubeletNode, SimulatedNode
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import USER, get_logger
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 
@@ -55,19 +54,13 @@ class NodeFailureInjector:
             del self._active[node, kind]
 
     async def repair(self, name: str) -> None:
-        """Ends a power failure if there is one, and otherwise all failures. Raises KeyError for an unknown node."""
+        """Ends all failures of a node. Raises KeyError for an unknown node."""
         node = self._get_simulated_node(name, "power")
-        if not self._active[node, "power"]:
-            for kind in get_args(FailureKind):
-                del self._active[node, kind]
-            await self._apply_active_failures(node)
-            return
-        await self.end_failure(name, "power")
-        if remaining := [kind for kind in get_args(FailureKind) if self._active[node, kind]]:
-            get_logger(USER).warning(
-                f"the node {name} has further failures: call repair_node again to end them",
-                kinds=", ".join(remaining),
-            )
+        for kind in set(get_args(FailureKind)) - {"power"}:
+            del self._active[node, kind]
+        await self._apply_active_failures(node)
+        while self._active[node, "power"]:
+            await self.end_failure(name, "power")
 
     async def end_failure(self, name: str, kind: FailureKind) -> None:
         """Ends a failure, if one of this kind is active. Raises KeyError for an unknown node."""

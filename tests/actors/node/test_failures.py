@@ -75,7 +75,7 @@ async def test_a_power_failure_ends_containers():
         await whole.fail_node("node-0")
         await whole.fail_node("node-0")
         await client.wait_for(Node, "node-0", unready, timeout=300)
-        await whole.repair_node("node-0")
+        await whole.repair_node("node-0", "power")
         assert await measured(whole) == ["node-1"]
         await whole.repair_node("node-0")
         await client.wait_for(Node, "node-0", is_node_ready, timeout=300)
@@ -91,7 +91,7 @@ async def test_a_slow_node_is_still_slow_after_a_power_failure():
     async with cluster() as whole:
         await whole.fail_node("node-0", "slow", delay=5)
         await whole.fail_node("node-0")
-        await whole.repair_node("node-0")
+        await whole.repair_node("node-0", "power")
         began = whole.system.clock.monotonic()
         await started_pod(whole)
         assert whole.system.clock.monotonic() - began > 5
@@ -108,13 +108,13 @@ async def test_a_repair_without_a_kind_ends_failures_of_every_kind():
         await whole.client.wait_for(Node, "node-0", is_node_ready, timeout=300)
 
 
-async def test_a_repair_of_the_power_names_the_failures_that_remain(caplog):
-    async with Cluster() as whole:
-        await whole.fail_node("node-0", "partition")
-        await whole.fail_node("node-0")
+@virtual
+async def test_a_repair_also_ends_the_failures_beside_a_power_failure():
+    async with cluster() as whole:
+        for kind in ("partition", "power", "power"):
+            await whole.fail_node("node-0", kind)
         await whole.repair_node("node-0")
-    assert "further failures" in caplog.text
-    assert "partition" in caplog.text
+        assert await measured(whole) == ["node-0", "node-1"]
 
 
 @virtual
