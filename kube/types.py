@@ -15,7 +15,6 @@ if TYPE_CHECKING:
     from kube.actors.runtime.introspection import ActorInfo
     from kube.api.resources.record import Resource
     from kube.api.resources.table import ResourceTable
-    from kube.apimachinery.durations import Span
     from kube.apimachinery.quantity import Quantity
     from kube.apimachinery.time import Duration, Time
     from kube.apimachinery.watch import WatchEvent
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
     from kube.base.clock import Clock
     from kube.base.concurrency.tasks import TaskOwner
     from kube.base.concurrency.timers import Timer
+    from kube.base.durations import Span
     from kube.base.logging import Logger
     from kube.base.metrics import Metrics
     from kube.bench import BenchmarkResult, BenchmarkRow
@@ -172,7 +172,7 @@ else:
         "Selector": "kube.client.typed",
         "SigningKey": "kube.apiserver.authentication.jwt",
         "Source": "kube.sdk.client",
-        "Span": "kube.apimachinery.durations",
+        "Span": "kube.base.durations",
         "StepResult": "kube.simulation.scenario.result",
         "Target": "kube.sdk.client",
         "TaskOwner": "kube.base.concurrency.tasks",

@@ -6,6 +6,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.api.resources.builtin import EVENT_TTL
+from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
@@ -23,11 +24,11 @@ class Tuning(Struct, frozen=True, kw_only=True):
     """The limit on concurrent write requests, or 0 for no limit. API Priority and Fairness uses the sum of
     the read and write limits instead.
     """
-    request_timeout: float | None = None
+    request_timeout: Seconds | None = None
     """The timeout of a request, in seconds. Defaults to one minute."""
-    min_request_timeout: float | None = None
+    min_request_timeout: Seconds | None = None
     """A watch without timeoutSeconds lasts between one and two times this many seconds. Defaults to 30 minutes."""
-    event_ttl: int = EVENT_TTL
+    event_ttl: WholeSeconds = EVENT_TTL
     """The seconds for which Events are kept, or 0 to keep them until they are deleted."""
     service_node_port_range: tuple[int, int] = (30000, 32767)
     """The first and last port that can be allocated as a NodePort."""
@@ -37,6 +38,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
     """The directives of the header Strict-Transport-Security, such as ``max-age=60``. By default it is not sent."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "min_request_timeout", "request_timeout", whole=("event_ttl",))
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
             if getattr(self, name) < 0:
                 raise ValueError(f"--{name.replace('_', '-')} can not be negative value")

@@ -1,15 +1,27 @@
 """Parses the durations that users write in annotations, scenarios and tests: ``90``, ``1h30m``, ``2 days 3
 hours``.
 
-API fields and upstream-compatible flags use Go's stricter syntax, which ``time.duration_nanoseconds`` parses.
+API fields and upstream-compatible flags use Go's stricter syntax, which ``apimachinery.time.duration_nanoseconds`` parses.
 """
 
 import re
 from datetime import timedelta
-from typing import Final
+from math import ceil
+from typing import TYPE_CHECKING, Any, Final
+
+from msgspec import Struct
+from msgspec.structs import force_setattr
 
 Span = float | str | timedelta
 """A duration: a number of seconds, a timedelta, or a string such as ``500ms`` or ``1h30m``."""
+
+# A field of these types takes a Span and holds a number. A Struct can't have two types for one field.
+if TYPE_CHECKING:
+    Seconds = float | Any
+    WholeSeconds = int | Any
+else:
+    Seconds = float
+    WholeSeconds = int
 
 _MAX_DURATION_SECONDS: Final = 1e9
 _UNITS: Final = {
@@ -59,6 +71,28 @@ def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) 
             f"up to 30 years, not {given!r}"
         )
     return seconds
+
+
+def to_seconds(given: Any, what: str) -> Any:
+    """Converts a string or a timedelta, and leaves any other value to the caller's checks. Raises ValueError."""
+    if not isinstance(given, str | timedelta):
+        return given
+    seconds = _try_parse_duration(given)
+    if seconds is None or not abs(seconds) < _MAX_DURATION_SECONDS:
+        raise ValueError(f"{what} is a number of seconds or a string such as 500ms or 1h30m, not {given!r}")
+    return seconds
+
+
+def to_whole_seconds(given: Any, what: str) -> Any:
+    """Like ``to_seconds``, but rounds up."""
+    return ceil(to_seconds(given, what)) if isinstance(given, str | timedelta) else given
+
+
+def convert_duration_fields(options: Struct, *names: str, whole: tuple[str, ...] = ()) -> None:
+    """Converts fields of the types ``Seconds`` and ``WholeSeconds``. Raises ValueError."""
+    for name in (*names, *whole):
+        if isinstance(given := getattr(options, name), str | timedelta) and given != "":
+            force_setattr(options, name, (to_whole_seconds if name in whole else to_seconds)(given, name))
 
 
 def _try_parse_duration(given: object) -> float | None:

@@ -8,10 +8,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
+from datetime import timedelta
 from pathlib import Path
 
 from msgspec import Struct
 
+from kube.base.durations import Span
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import start_child
 
@@ -46,7 +48,7 @@ def run_benchmark(
     count: int | None = None,
     rate: float | str | None = None,
     until: str | None = None,
-    timeout: float | str | None = None,
+    timeout: Span | None = None,
     runs: int | None = None,
     nodes: int | None = None,
     up: str | Sequence[str] | None = None,
@@ -68,7 +70,7 @@ def run_benchmark(
             "count": count,
             "rate": rate,
             "until": until,
-            "timeout": timeout,
+            "timeout": timeout.total_seconds() if isinstance(timeout, timedelta) else timeout,
             "runs": runs,
             "nodes": nodes,
             "up": up if up is None or isinstance(up, str) else shlex.join(up),

@@ -11,12 +11,12 @@ from datetime import UTC, datetime
 from typing import Final, Self
 
 from kube.actors.node.machine import KubeletNode
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import LoggedRequest
 from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClock
 from kube.base.concurrency.offload import has_pending_thread_calls
+from kube.base.durations import Span, parse_positive_duration
 from kube.cluster.config import RUNTIMES, ClusterConfig
 
 IDLE_ITERATIONS: Final = 12

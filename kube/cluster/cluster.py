@@ -38,6 +38,7 @@ from kube.base.clock import (
 )
 from kube.base.concurrency.offload import import_in_thread, run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_despite_cancellation
+from kube.base.durations import Span, to_seconds
 from kube.base.logging import USER, get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
@@ -67,7 +68,6 @@ from kube.store.errors import StoreError
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
-    from kube.apimachinery.durations import Span
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.cluster import copies, manifests, peers, restart, stored_nodes, visibility
@@ -708,17 +708,20 @@ class Cluster:
                 await self._stored_nodes.record_eviction(name, is_evicted=True)
             await take_out_of_service(self.reader, name)
 
-    async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: float = 1.0) -> None:
+    async def fail_node(self, name: str, kind: "FailureKind" = "power", *, delay: "Span" = 1.0) -> None:
         """Inject a failure into a simulated node until ``repair_node``. ``NodeFailure`` describes the kinds;
         ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
         containers.
         """
-        await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
+        await (
+            _require_cluster_running(self._machines)
+            .get_failure_injector()
+            .begin_failure(name, kind, to_seconds(delay, "delay"))
+        )
 
     async def repair_node(self, name: str, kind: "FailureKind | None" = None) -> None:
         """Undo ``kill_node`` or ``fail_node``, or with ``kind`` only one failure of that kind. A node that was
-        powered off restarts without its containers. If ``fail_node`` has added failures to a power failure, a
-        warning names them, and they need another call. Raises KeyError for an unknown node.
+        powered off restarts without its containers. Raises KeyError for an unknown node.
         """
         machines = _require_cluster_running(self._machines)
         if kind in (None, "power") and (config := machines.get_repairable_node_config(name)) is not None:

@@ -30,6 +30,7 @@ from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.clock import Clock, LoopClock
+from kube.base.durations import Seconds, convert_duration_fields
 from kube.base.errors import require_address
 from kube.base.logging import get_logger
 from kube.base.paths import pin_path
@@ -153,11 +154,11 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """The prefix length of each node's pod CIDR. In a dual-stack cluster, it applies to the first range of
     ``cluster_cidr``, and the second range always uses /64.
     """
-    node_monitor_period: float = 5.0
+    node_monitor_period: Seconds = 5.0
     """The seconds between two checks of the nodes' heartbeats."""
-    node_monitor_grace_period: float = 50.0
+    node_monitor_grace_period: Seconds = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
-    namespace_deletion_delay: float | None = None
+    namespace_deletion_delay: Seconds | None = None
     """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``."""
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
@@ -241,7 +242,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     require_programs: bool = False
     """Whether an image without a program fails with ``ErrImagePull`` on simulated nodes, instead of being simulated."""
-    shutdown_grace_period: float | None = None
+    shutdown_grace_period: Seconds | None = None
     """The most seconds that pods with programs get when the cluster stops. If it is set, their ``preStop`` hooks
     and grace periods apply. Otherwise, all programs are stopped at once, and killed after two seconds.
     """
@@ -271,6 +272,13 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
+        convert_duration_fields(
+            self,
+            "namespace_deletion_delay",
+            "node_monitor_grace_period",
+            "node_monitor_period",
+            "shutdown_grace_period",
+        )
         if isinstance(images := cast("object", self.host_images), Mapping):
             texts = [f"{image}={command}" if command else image for image, command in images.items()]
             force_setattr(self, "host_images", texts)

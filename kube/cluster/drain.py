@@ -6,10 +6,10 @@ from typing import Final
 
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.core_v1 import Node, Pod
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError, is_too_many_requests
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import Preconditions
+from kube.base.durations import Span, parse_positive_duration
 from kube.sdk.client import Client
 
 _POLL_SECONDS: Final = 0.1

@@ -13,6 +13,7 @@ from kube.apimachinery import names, serializer
 from kube.apimachinery.arguments import coerce_fields, require_positive
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.quantity import NANO, Quantity, QuantityError, parse_quantity
+from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
 from kube.base.paths import pin_path
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cri.interface import RuntimeHandler
@@ -109,11 +110,11 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The addresses of the cluster's DNS servers, for pods with real containers."""
     cluster_domain: str = "cluster.local"
     """The cluster's DNS domain, used in the DNS search path of pods."""
-    node_lease_duration_seconds: int = 40
+    node_lease_duration_seconds: WholeSeconds = 40
     """The duration of the node's heartbeat Lease, in seconds."""
-    node_status_update_frequency: float = 10.0
+    node_status_update_frequency: Seconds = 10.0
     """How often the Node status is computed, in seconds. The status is written if it has changed."""
-    node_status_report_frequency: float = 300.0
+    node_status_report_frequency: Seconds = 300.0
     """The seconds after which the Node status is written even if it has not changed."""
     node_status_max_images: int = 50
     """The maximum number of images in the Node status, which lists the largest ones."""
@@ -137,6 +138,12 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
         return self.node_lease_duration_seconds * 0.25
 
     def __post_init__(self) -> None:
+        convert_duration_fields(
+            self,
+            "node_status_report_frequency",
+            "node_status_update_frequency",
+            whole=("node_lease_duration_seconds",),
+        )
         amounts = {"capacity": self.capacity, "reserved": self.reserved}
         coerce_fields(self, capacity=_to_amounts, reserved=_to_amounts)
         for field, given in amounts.items():  # numbers pass the type check as text, but stay numbers

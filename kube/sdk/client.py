@@ -33,7 +33,6 @@ from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Event, EventSource, Namespace, Pod, PodExecOptions, PodLogOptions, Secret
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.apiserver.webhook.in_process import InProcessWebhooks
@@ -42,6 +41,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import finish_despite_cancellation
+from kube.base.durations import Span, parse_positive_duration
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.custom_kinds import CustomResourceTracker

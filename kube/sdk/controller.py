@@ -14,12 +14,12 @@ from typing import Any, Final, Generic
 
 from kube.apimachinery.arguments import check_argument_types, explain_unknown_arguments, identity_converter
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.callbacks import require_non_async_function
 from kube.base.concurrency.tasks import finish_despite_cancellation
+from kube.base.durations import Span, parse_positive_duration
 from kube.base.errors import ListenError
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError

@@ -12,11 +12,11 @@ from typing import Any, Final, cast
 from kube.actors.controller import MAX_DELAY_SECONDS
 from kube.actors.informer import InformerFactory
 from kube.api.resources import Resource
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import NotFoundError
 from kube.apimachinery.labels import parse_label_selector
 from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
 from kube.base.concurrency.tasks import wait_for_task
+from kube.base.durations import Span, parse_positive_duration
 from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch

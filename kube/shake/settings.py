@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.apimachinery.durations import parse_positive_duration
+from kube.base.durations import parse_positive_duration
 from kube.cluster.config import ClusterConfig
 from kube.sdk.client import Client
 from kube.shake.core.installation import OperatorDeployment

@@ -10,6 +10,7 @@ from typing import Any, Final, TypeVar, get_args, get_origin
 
 import msgspec
 
+from kube.base.durations import to_seconds
 from kube.store.codec import UNENCODABLE
 from kube.store.kv import Range, Txn
 from kube.store.requests import without_put_notes
@@ -45,6 +46,7 @@ def to_int64(name: str, value: Any) -> int:
 
 def to_ttl(seconds: object) -> int:
     """Rounds a lease's TTL up to whole seconds. Raises TypeError or ValueError."""
+    seconds = to_seconds(seconds, "ttl")
     if isinstance(seconds, float) and math.isfinite(seconds):
         seconds = math.ceil(seconds)
     return to_int64("ttl", seconds)

@@ -5,8 +5,8 @@ from collections.abc import Coroutine, Generator
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Literal, overload
 
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.clock import Clock
+from kube.base.durations import Span, parse_positive_duration
 from kube.store.arguments import to_bytes, to_int64, to_ttl
 from kube.store.kv import (
     ALL_KEYS_END,

@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeAlias, runtime_checkable
 
 import msgspec
 
+from kube.base.durations import Span
 from kube.base.logging import USER, get_logger
 from kube.store.errors import StoreError
 
@@ -585,7 +586,7 @@ class KV(Protocol):
 
 
 class LeaseOperations(Protocol):
-    async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
+    async def grant(self, ttl: Span, lease: int = 0) -> LeaseGrant:
         """Creates a lease with a TTL of ``ttl`` seconds. If ``lease`` is 0, the store chooses the ID.
 
         Raises LeaseExistsError or LeaseTTLTooLargeError.

@@ -10,6 +10,7 @@ from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
+from kube.base.durations import Span
 from kube.base.logging import get_logger
 from kube.store.administration import Alarm, HashKV, MemberInfo
 from kube.store.arguments import INT64_LIMIT, coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
@@ -230,7 +231,7 @@ class LocalStore(StoreClient):
 
     # ---- leases
 
-    async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
+    async def grant(self, ttl: Span, lease: int = 0) -> LeaseGrant:
         # Enforce the minimum TTL here rather than when the entry is applied. The minimum depends on the
         # election timeout, which may differ between members.
         ttl = max(to_ttl(ttl), minimum_lease_ttl(self._config.tick * self._config.election_ticks))

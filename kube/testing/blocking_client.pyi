@@ -11,9 +11,9 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import TokenRequest
 from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Binding, Event
-from kube.apimachinery.durations import Span
 from kube.apimachinery.meta.v1 import Preconditions, Status
 from kube.apimachinery.watch import WatchEvent
+from kube.base.durations import Span
 from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata

@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from typing import Any, Final
 
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.base.clock import LoopClock
+from kube.base.durations import Span, parse_positive_duration
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 from kube.testing.failed_tasks import FailedTasks

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from time import perf_counter
 from typing import Any, Final
 
+from kube.base.durations import Span
 from kube.shake.core.report import ShakeResult, exit_status, format_report
 from kube.shake.settings import Code, build_settings
 from kube.shake.shaker import FaultTrialRunner
@@ -24,12 +25,12 @@ def shake(
     ignore: str | Sequence[str] = (),
     only: str | Sequence[str] = (),
     jobs: int | None = None,
-    budget: float | str | None = None,
+    budget: Span | None = None,
     min_coverage: float | str = 0.1,
     runs: int = 3,
-    quiet: float | str = 0.5,
+    quiet: Span = 0.5,
     patience: float | str = 10.0,
-    timeout: float | str = 60.0,
+    timeout: Span = 60.0,
     virtual_time: bool = False,
     check: bool = True,
     **cluster: Any,

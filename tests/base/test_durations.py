@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from kube.apimachinery.durations import parse_positive_duration, parse_seconds
+from kube.base.durations import parse_positive_duration, parse_seconds
 from kube.simulation.scenario.inputs.values import to_seconds
 
 PARSERS = pytest.mark.parametrize(

@@ -297,7 +297,7 @@ async def test_an_argument_of_the_wrong_type_is_named():
             await cluster.system.start(Prices(), name="prices")
         prices = await cluster.system.start(Prices, name="prices")
         with pytest.raises(TypeError, match="timeout must be a number of seconds"):
-            await prices.ask("tea", timeout="1s")
+            await prices.ask("tea", timeout=[1])
     with pytest.raises(TypeError, match="prefix must be bytes, not str"):
         prefix_end("key")
 

@@ -7,6 +7,7 @@ from typing import Any, Final, Generic, TypeVar, overload
 from kube.actors.runtime.ask import Reply, Request, create_reply
 from kube.actors.runtime.errors import ActorStoppedError, AskTimeoutError
 from kube.actors.runtime.mailbox import Mailbox
+from kube.base.durations import Span, to_seconds
 
 M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")
@@ -44,25 +45,26 @@ class Ref(Generic[M_contra]):
         return await self._mailbox.put_waiting_for_space(message)
 
     @overload
-    async def ask(self, message: Request[R], *, timeout: float) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
+    async def ask(self, message: Request[R], *, timeout: Span) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
     @overload
-    async def ask(self, message: M_contra, *, timeout: float) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
+    async def ask(self, message: M_contra, *, timeout: Span) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
-    async def ask(self, message: Any, *, timeout: float) -> Any:  # noqa: ASYNC109  # the timeout is part of the ask pattern
+    async def ask(self, message: Any, *, timeout: Span) -> Any:  # noqa: ASYNC109  # the timeout is part of the ask pattern
         """Queue a message and wait for the reply for at most `timeout` seconds, including the time spent in
         the queue.
 
         Raises AskTimeoutError, ActorStoppedError, ActorFailedError, AskCycleError, and the actor's
         `refusals`. If the caller stops waiting before the message is dequeued, the message is skipped.
         """
+        seconds = to_seconds(timeout, "timeout")
         mailbox = self._mailbox
         if mailbox.closed:
             raise ActorStoppedError(self.path, mailbox.failure)
         loop = asyncio.get_running_loop()
         reply = create_reply(mailbox, loop.create_future())
         try:
-            reply.deadline = loop.call_later(timeout, _on_ask_timeout, reply, message, timeout)
+            reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, message, seconds)
         except TypeError:
             raise TypeError(f"timeout must be a number of seconds, not {timeout!r}") from None
         try:

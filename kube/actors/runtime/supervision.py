@@ -6,6 +6,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.base.backoff import Backoff
+from kube.base.durations import Seconds, convert_duration_fields
 
 _BACKOFF: Final = Backoff(initial=0.01, cap=5.0, factor=4.0, jitter=0.1)
 
@@ -53,7 +54,10 @@ class Supervision(Struct, frozen=True):
     """Which children are restarted when one fails."""
     max_restarts: int = 5
     """The maximum number of restarts of one child within `period`."""
-    period: float = 60.0
+    period: Seconds = 60.0
     """The length of the window in which failures are counted, in seconds."""
     backoff: Backoff = _BACKOFF
     """The delays before successive restarts."""
+
+    def __post_init__(self) -> None:
+        convert_duration_fields(self, "period")

@@ -21,6 +21,7 @@ from kube.base.concurrency.backpressure import Backpressure
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.concurrency.timers import TimerScheduler
+from kube.base.durations import Span, to_seconds
 from kube.base.metrics import Metrics
 
 STOP_TIMEOUT: Final = 2.0
@@ -114,13 +115,13 @@ class ActorSystem:
             self.has_raised_failure = True
             raise self._failure
 
-    async def stop(self, timeout: float = STOP_TIMEOUT) -> None:  # noqa: ASYNC109  # one deadline for all actors
+    async def stop(self, timeout: Span = STOP_TIMEOUT) -> None:  # noqa: ASYNC109  # one deadline for all actors
         """Stop all actors in reverse start order, leaving no task, timer or future behind. Must not be called
         from an actor.
 
         Raises StopTimeoutError if a task did not end within `timeout` and ignored its cancellation.
         """
-        await self._stop_actors(timeout)
+        await self._stop_actors(to_seconds(timeout, "timeout"))
         await self._tasks.aclose()
         if self.left_over:
             paths, self.left_over = self.left_over, []

@@ -12,6 +12,7 @@ from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.base.callbacks import require_non_async_function
+from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
 
 
 class AuthenticationOptions(Struct, frozen=True, kw_only=True):
@@ -25,7 +26,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """The key that signs service account tokens. By default the cluster generates one and keeps it in its store."""
     other_keys: tuple[VerifyingKey, ...] = ()
     """Additional keys for verifying service account tokens, such as the previous key after a rotation."""
-    max_token_seconds: int = 0
+    max_token_seconds: WholeSeconds = 0
     """The maximum lifetime of a service account token, or 0 for no limit."""
     api_audiences: tuple[str, ...] = ()
     """A token must be valid for one of these audiences. Defaults to the service account issuers."""
@@ -35,7 +36,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """Returns the reloaded configuration if its file has changed. Raises ConfigurationError or OSError."""
     webhook: ReviewWebhook | None = None
     """The TokenReview webhook for tokens that this server cannot verify itself."""
-    webhook_seconds: float = 120.0
+    webhook_seconds: Seconds = 120.0
     """How long the webhook's responses are cached."""
     oidc_signing_algorithms: tuple[str, ...] = ALGORITHMS
     """The signing algorithms that are accepted in the tokens of external JWT issuers."""
@@ -53,6 +54,7 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """The URL of the public keys in the OpenID discovery document. By default it leads to this server."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "webhook_seconds", whole=("max_token_seconds",))
         require_non_async_function("changes", self.changes)
 
 

@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.base.callbacks import require_non_async_function
+from kube.base.durations import Seconds, convert_duration_fields
 
 MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 
@@ -16,16 +17,19 @@ class WebhookAuthorization(Struct, frozen=True, kw_only=True):
 
     webhook: ReviewWebhook
     """The server to call, and the API version of its SubjectAccessReviews."""
-    seconds: float = 30.0
+    seconds: Seconds = 30.0
     """The timeout for one webhook call."""
-    authorized_seconds: float = 300.0
+    authorized_seconds: Seconds = 300.0
     """How long "allowed" responses are cached."""
-    unauthorized_seconds: float = 30.0
+    unauthorized_seconds: Seconds = 30.0
     """How long "not allowed" responses are cached."""
     denies_on_error: bool = False
     """Whether a failed call denies the request. Otherwise the next authorizer decides."""
     match_conditions: tuple[str, ...] = ()
     """CEL expressions that must all be true for the webhook to be called."""
+
+    def __post_init__(self) -> None:
+        convert_duration_fields(self, "authorized_seconds", "seconds", "unauthorized_seconds")
 
 
 class AuthorizationOptions(Struct, frozen=True, kw_only=True):

@@ -8,13 +8,13 @@ from math import inf
 from typing import Any, Protocol, Self, TypeVar, Unpack, cast
 
 from kube.api.resources import ResourceTable
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
 from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
 from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, parse_rule
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_timer_scheduler
+from kube.base.durations import Span, parse_positive_duration, to_whole_seconds
 from kube.client.interface import WatchSink
 
 T = TypeVar("T")
@@ -108,11 +108,18 @@ class Faults:
     def __iter__(self) -> Iterator[Rule]:
         return iter((*self._rules.values(), *(rule for rule, _ in self._traffic_rules.values())))
 
-    def fail(self, *, status: int = 500, retry_after: int | None = None, **which: Unpack[Selection]) -> Rule:
+    def fail(self, *, status: int = 500, retry_after: Span | None = None, **which: Unpack[Selection]) -> Rule:
         """Rejects requests with ``status`` (400 to 599). A 429 tells the client to retry after
         ``retry_after`` seconds (default 1).
         """
-        return self.add({"action": "fail", "status": status, "retryAfter": retry_after, **which})
+        return self.add(
+            {
+                "action": "fail",
+                "status": status,
+                "retryAfter": to_whole_seconds(retry_after, "retry_after"),
+                **which,
+            }
+        )
 
     def delay(self, seconds: Span, **which: Unpack[Selection]) -> Rule:
         """Delays requests before they are executed."""

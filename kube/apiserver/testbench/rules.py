@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery import errors
 from kube.apimachinery.config_files import suggest_name
-from kube.apimachinery.durations import parse_positive_duration
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.http.messages import ConnectionDroppedError
 from kube.apiserver.interception import InterceptedCall
 from kube.apiserver.request_log import WRITES
+from kube.base.durations import parse_positive_duration
 from kube.client.kinds import resolve_resource
 
 WATCH_ACTIONS: Final = ("delay-watches", "break-watches", "expire-watches")

@@ -4,10 +4,10 @@ import asyncio
 from collections import Counter
 from typing import Final
 
-from kube.apimachinery.durations import Span, parse_positive_duration
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.interception import ApiRequestInterceptor
 from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest
+from kube.base.durations import Span, parse_positive_duration
 
 _MAX_REPORTED_WRITES: Final = 10
 

@@ -16,6 +16,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.host_tasks import HostTaskOwner
 from kube.base.concurrency.tasks import finish_despite_cancellation, wait_for_task
+from kube.base.durations import Span, to_seconds
 from kube.base.logging import USER, get_logger
 from kube.client.cache.list_watch import ListWatchResultMessage, ListWatchScope
 from kube.client.cache.shared_informer import INBOX_SIZE, SharedInformer
@@ -134,20 +135,21 @@ class Informer(SharedInformer[T]):
         self.listen(dispatch_to_handler, replay=False)
         return lambda: self.remove_listener(dispatch_to_handler)
 
-    async def wait_synced(self, timeout: float | None = None) -> None:  # noqa: ASYNC109  # like Client.wait_for
+    async def wait_synced(self, timeout: Span | None = None) -> None:  # noqa: ASYNC109  # like Client.wait_for
         """Waits until the initial list is in the cache. After ``timeout`` seconds, raises a TimeoutError that
         names the cause. Raises RuntimeError if the informer has not been started, or is closed before it syncs.
         """
+        seconds: float | None = to_seconds(timeout, "timeout")
         if self._synced is None:
             raise RuntimeError("the informer has not been started")
         try:
-            await wait_for_task(self._synced, timeout)
+            await wait_for_task(self._synced, seconds)
         except asyncio.CancelledError as error:  # the cause of the caller's own TimeoutError
             error.add_note(self._explain("the informer has not synced"))
             raise
         if not self._synced.done():
             raise TimeoutError(
-                self._explain(f"the informer has not synced within {timeout} s")
+                self._explain(f"the informer has not synced within {seconds} s")
             ) from self.error
         self._synced.result()
 

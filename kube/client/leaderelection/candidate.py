@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.apimachinery.time import micro_time_from_unix_seconds
+from kube.base.durations import Seconds, convert_duration_fields
 
 JITTER: Final = 1.2
 
@@ -22,16 +23,17 @@ class ElectionConfig(Struct, frozen=True):
     take over.
     """
 
-    lease_duration: float = 15.0
+    lease_duration: Seconds = 15.0
     """The seconds without a renewal after which a candidate takes over the Lease."""
-    renew_deadline: float = 10.0
+    renew_deadline: Seconds = 10.0
     """A leader stops leading this many seconds after its last successful renewal began."""
-    retry_period: float = 2.0
+    retry_period: Seconds = 2.0
     """The seconds between attempts to acquire or renew the Lease."""
     release_on_cancel: bool = True
     """Whether a leader that shuts down releases the Lease, so that another candidate need not wait."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "lease_duration", "renew_deadline", "retry_period")
         if not self.lease_duration + self.renew_deadline + self.retry_period < 1 << 31:
             raise ValueError("leaseDuration, renewDeadline and retryPeriod must be finite numbers of seconds")
         if self.lease_duration <= self.renew_deadline:

@@ -8,9 +8,9 @@ are reported at the container's first start, even in values that apply only to l
 import re
 from typing import Final
 
-from kube.apimachinery.durations import NUMBER, NUMBER_AND_UNIT_RE, parse_seconds
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize
+from kube.base.durations import NUMBER, NUMBER_AND_UNIT_RE, parse_seconds
 
 FOREVER: Final = float("inf")
 MAX_EXIT_CODE: Final = 255

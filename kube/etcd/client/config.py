@@ -5,6 +5,8 @@ from urllib.parse import unquote
 
 from msgspec import Struct
 
+from kube.base.durations import Seconds, convert_duration_fields
+
 SCHEME: Final = "etcd://"
 UNIX: Final = "unix://"
 DEFAULT_PORT: Final = 2379
@@ -32,8 +34,11 @@ class Etcd3Config(Struct, frozen=True, kw_only=True):
     """The user name for etcd's authentication, or an empty string for no authentication."""
     password: str = ""
     """The password of ``user``."""
-    request_timeout: float = REQUEST_TIMEOUT
+    request_timeout: Seconds = REQUEST_TIMEOUT
     """The timeout of a request, in seconds."""
+
+    def __post_init__(self) -> None:
+        convert_duration_fields(self, "request_timeout")
 
     @property
     def is_secure(self) -> bool:

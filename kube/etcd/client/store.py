@@ -9,6 +9,7 @@ import grpc.aio
 from msgspec.structs import replace
 
 from kube.base.clock import Clock, get_underlying_clock
+from kube.base.durations import Span
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, NO_OP, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import EtcdMessageConverter
@@ -197,9 +198,9 @@ class Etcd3Store(StoreClient):
 
     # ---- leases
 
-    async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
+    async def grant(self, ttl: Span, lease: int = 0) -> LeaseGrant:
         request = messages.LeaseGrantRequest(TTL=to_ttl(ttl), ID=lease)
-        asked = RequestErrorContext(lease=lease, ttl=ttl)
+        asked = RequestErrorContext(lease=lease, ttl=request.TTL)
         response = await self._client.call(LEASE + "Grant", request, asked, is_write=True)
         return LeaseGrant(response.ID, response.TTL)
 
