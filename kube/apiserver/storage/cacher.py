@@ -104,14 +104,14 @@ class Cacher:
         self._watchers.dispatch(changes)
 
     def _cache_entry_from_store_event(self, event: Event) -> StoredObjectVersion:
-        """Returns the cache entry for a store event. If this process made the write, the event carries the
-        decoded object. Otherwise the stored value is decoded.
+        """Returns the cache entry for a store event. A store in this process passes the decoded object
+        along with the event.
         """
         note = event.note
         if type(note) is StoredObjectVersion and note.key == event.kv.key:
             note.set_revision(event.kv.mod_revision, event.kv)
             return note
-        return self._storage.decode_entry(event.kv)
+        return self._storage.decode_next_version(event.kv)
 
     # -- cache state
 

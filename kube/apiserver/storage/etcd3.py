@@ -2,7 +2,7 @@
 
 Stored values contain no resourceVersion, because the key's mod revision serves as that. To avoid decoding an
 object twice, a write hands the decoded object to the watch cache, and a read reuses the cached object if it
-is current.
+is current. On a remote store, an update starts from the cached object, which saves a round trip.
 """
 
 from __future__ import annotations
@@ -51,6 +51,8 @@ DECODE_COST: Final = 16
 """The approximate time to decode one object, in microseconds."""
 PAGE: Final = items_per_time_slice(DECODE_COST)
 """The maximum number of keys per range request."""
+_MAX_AWAITED_WRITES: Final = 1024
+_MAX_AWAITED_VALUE_BYTES: Final = 16 * 1024
 
 
 class Etcd3Storage:
@@ -76,6 +78,11 @@ class Etcd3Storage:
         self._codec = codec
         self._leases = leases
         self._encryption = encryption
+        self._is_remote: bool = getattr(kv, "is_remote", False)
+        self._awaited: dict[tuple[bytes, int], tuple[bytes, StoredObjectVersion]] | None = None
+        """The values and entries of writes whose events a remote store has yet to send, by their key and the
+        revision that they replace. None unless such a store is watched.
+        """
         self.lists = self.fetched = self.returned = 0
         """Counters for metrics: lists read from the store, objects fetched for them, and objects returned."""
 
@@ -99,6 +106,16 @@ class Etcd3Storage:
         entry = StoredObjectVersion(kv.key, kv.mod_revision, obj, value if exact and is_current else None)
         entry.set_revision(kv.mod_revision, kv)
         return entry
+
+    def decode_next_version(self, kv: KeyValue) -> StoredObjectVersion:
+        """Like ``decode_entry``, for the successor of the cached version. Reuses the object if this process wrote it."""
+        if self._awaited:
+            cached = self.peek(kv.key)
+            value, entry = self._awaited.pop((kv.key, 0 if cached is None else cached.revision), (b"", None))
+            if entry is not None and value == kv.value:
+                entry.set_revision(kv.mod_revision)
+                return entry
+        return self.decode_entry(kv)
 
     async def read(self, key: bytes, *, dry_run: bool = False) -> StoredObjectVersion | None:
         """Returns the current entry for a key, or None if the key does not exist."""
@@ -147,10 +164,14 @@ class Etcd3Storage:
         stored = value if self._encryption is None else self._encryption.to_storage(value, key)
         if len(stored) > MAX_UNCHECKED_BYTES:
             await reject_if_near_store_size_limit(self._kv, entry, stored, current)
+        if self._awaited is not None and len(stored) <= _MAX_AWAITED_VALUE_BYTES:
+            self._awaited[key, revision] = stored, entry
+            if len(self._awaited) > _MAX_AWAITED_WRITES:  # a failed write has no event that removes it
+                del self._awaited[next(iter(self._awaited))]
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             raise WriteConflictError(key)
-        # The watch cache gets the same `entry` through `note=`, and may have set the revision first.
+        # The watch cache gets the same `entry`, and may have set the revision first.
         if not entry.revision:
             entry.set_revision(result.revision)
         return entry
@@ -164,7 +185,10 @@ class Etcd3Storage:
         ttl: int = 0,
         dry_run: bool = False,
     ) -> OptimisticKeyUpdate:
-        return _Etcd3GuaranteedUpdate(self, key, may_create, preconditions, ttl, dry_run)
+        cached = self.peek(key) if self._is_remote and not dry_run else None
+        return _Etcd3GuaranteedUpdate(
+            self, key, may_create, preconditions, ttl, dry_run, cached, cached is not None
+        )
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
@@ -293,6 +317,8 @@ class Etcd3Storage:
 
     async def watch_from(self, revision: int, sink: WatchSink) -> WatchStream:
         """Starts a watch that delivers every change to ``sink``, beginning at ``revision``."""
+        if self._is_remote:
+            self._awaited = {}
         return await self._kv.watch(self.prefix, self.end, revision, sink=sink)
 
     async def iter_history(self, first: int, last: int) -> AsyncGenerator[Event, None]:
@@ -321,7 +347,9 @@ class _Etcd3GuaranteedUpdate(Struct):
     preconditions: Preconditions | None
     ttl: int
     dry_run: bool
-    current: StoredObjectVersion | None = None
+    current: StoredObjectVersion | None
+    is_from_cache: bool
+    """Whether ``current`` may be stale. Any outcome but a write must then be confirmed by a read."""
 
     async def read(self) -> StoredObjectVersion | None:
         if self.current is None:
@@ -334,13 +362,27 @@ class _Etcd3GuaranteedUpdate(Struct):
     async def write(self, obj: ApiObject) -> StoredObjectVersion:
         if self.dry_run:
             return StoredObjectVersion(self.key, 0 if self.current is None else self.current.revision, obj)
+        # A write that fails may have been applied, so only a conflict may repeat it.
+        was_from_cache, self.is_from_cache = self.is_from_cache, False
         try:
-            return await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
+            written = await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
         except WriteConflictError:
             self.current = None
             raise
+        if was_from_cache and written is self.current and await self._refresh():
+            raise WriteConflictError(self.key)
+        return written
+
+    async def _refresh(self) -> bool:
+        """Reads the key from the store, and returns whether ``current`` was stale."""
+        assert self.current is not None
+        revision, self.is_from_cache = self.current.revision, False
+        self.current = await self.storage.read(self.key)
+        return self.current is None or self.current.revision != revision
 
     async def delete(self) -> StoredObjectVersion | None:
+        if self.is_from_cache and await self._refresh():
+            raise WriteConflictError(self.key)
         assert self.current is not None
         unchanged = Preconditions(resource_version=str(self.current.revision))
         try:
@@ -352,6 +394,12 @@ class _Etcd3GuaranteedUpdate(Struct):
             raise WriteConflictError(self.key) from None
 
     async def should_retry(self, error: Exception) -> bool:
+        if self.is_from_cache:
+            try:
+                return await self._refresh()
+            except CorruptObjectError:
+                self.current = None  # the next read reports it
+                return True
         return isinstance(error, WriteConflictError)
 
 

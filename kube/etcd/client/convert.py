@@ -112,6 +112,18 @@ class EtcdMessageConverter:
             failure=[self._to_request_op(each) for each in txn.failure],
         )
 
+    def to_optimistic_put_request(self, key: bytes, value: bytes, mod_revision: int, lease: int) -> Message:
+        """A faster way to convert ``build_optimistic_put_txn``, which most writes of a cluster use."""
+        key = self.add_prefix_to_key(key)
+        request = messages.TxnRequest()
+        request.compare.add(key=key, target=CompareTarget.MOD, mod_revision=mod_revision)
+        put = request.success.add().request_put
+        put.key = key
+        put.value = value
+        put.lease = lease
+        request.failure.add().request_range.key = key
+        return request
+
     def _to_compare_message(self, compare: Compare) -> Message:
         operand: dict[str, Any] = {_OPERANDS[compare.target]: compare.operand}
         return messages.Compare(

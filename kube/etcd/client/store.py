@@ -37,7 +37,6 @@ from kube.store.kv import (
     WatchFilter,
     WatchSink,
     WatchStream,
-    build_optimistic_put_txn,
     optimistic_delete_txn,
 )
 from kube.store.requests import check_txn, has_writes, request_size
@@ -52,6 +51,9 @@ class Etcd3Store(StoreClient):
     Some error fields are not filled in, because etcd does not return them. For example, a CompactedError from
     a range request has the compacted revision only if this client already knows it.
     """
+
+    is_remote = True
+    """Tells the API server that reads are expensive, and that events carry no notes."""
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
         """Must be called on a running event loop. Connects on the first request. Raises EtcdURLError if a
@@ -137,9 +139,15 @@ class Etcd3Store(StoreClient):
         *,
         note: object | None = None,  # noqa: ARG002  # etcd stores only bytes
     ) -> OptimisticResult:
-        return _to_optimistic_result(
-            await self.txn(build_optimistic_put_txn(key, value, mod_revision, lease))
+        key, value, lease = to_bytes("key", key), to_bytes("value", value), to_int64("lease", lease or 0)
+        request = self._convert.to_optimistic_put_request(
+            key, value, to_int64("mod_revision", mod_revision), lease
         )
+        asked = RequestErrorContext(key=key, lease=lease, size=len(key) + len(value))
+        response = await self._client.call(KV + "Txn", request, asked, is_write=True)
+        if response.succeeded:
+            return OptimisticResult(True, response.header.revision)
+        return _to_optimistic_result(self._convert.to_txn_result(response))
 
     async def optimistic_delete(self, key: bytes, mod_revision: int) -> OptimisticResult:
         return _to_optimistic_result(await self.txn(optimistic_delete_txn(key, mod_revision)))

@@ -1,0 +1,78 @@
+"""The shortcuts that storage takes on a remote store, whose watch cache may be stale."""
+
+import asyncio
+from contextlib import AsyncExitStack
+
+import pytest
+from msgspec.structs import replace
+
+from kube import open_store
+from kube.apimachinery.meta.v1 import Preconditions
+from kube.apiserver.storage.errors import KeyNotFoundError, WriteConflictError
+from kube.apiserver.storage.interface import update_with_retry
+from kube.store.errors import RequestTimeoutError
+
+
+@pytest.fixture
+async def store():
+    async with AsyncExitStack() as stack:
+        server = await stack.enter_async_context(open_store(etcd_listen=("127.0.0.1", 0)))
+        yield await stack.enter_async_context(open_store(f"etcd://127.0.0.1:{server.etcd_address[1]}"))
+
+
+@pytest.fixture
+async def cached(etcd3, key, config_map):
+    """An object whose cached version never changes."""
+    entry = await etcd3.create(key("a"), config_map("a", v="old"))
+    etcd3.peek = {entry.key: entry}.get
+    return entry
+
+
+def with_data(**data):
+    return lambda obj: replace(obj, data=obj.data | data)
+
+
+async def test_an_update_of_a_cached_object_neither_reads_nor_decodes(store, cacher, key, config_map):
+    await cacher.start()
+    created = await cacher.create(key("a"), config_map("a"))
+    assert await cacher.get(key("a"), str(created.revision)) is created
+    store.read = None
+    updated = await update_with_retry(cacher.begin_update(key("a")), with_data(v="new"))
+    assert await cacher.get(key("a"), str(updated.revision)) is updated
+
+
+async def test_the_cache_gets_the_winner_of_two_competing_writes(cacher, key, config_map):
+    await cacher.start()
+    writes = [cacher.create(key("a"), config_map("a", v=each)) for each in ("first", "second")]
+    winner, _ = await asyncio.gather(*writes, return_exceptions=True)
+    assert (await cacher.get(key("a"), str(winner.revision))).object.data == {"v": "first"}
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+@pytest.mark.parametrize("value", ["old", "newest"])
+@pytest.mark.parametrize("has_precondition", [False, True])
+async def test_a_stale_cache_does_not_change_the_result(etcd3, cached, value, has_precondition, dry_run):
+    newer = await update_with_retry(etcd3.begin_update(cached.key), with_data(v="new", other="kept"))
+    preconditions = Preconditions(resource_version=str(newer.revision)) if has_precondition else None
+    update = etcd3.begin_update(cached.key, preconditions=preconditions, dry_run=dry_run)
+    assert (await update_with_retry(update, with_data(v=value))).object.data == {"v": value, "other": "kept"}
+
+
+async def test_an_object_that_exists_only_in_the_cache_is_not_found(etcd3, cached):
+    await etcd3.delete(cached.key)
+    with pytest.raises(KeyNotFoundError):
+        await update_with_retry(etcd3.begin_update(cached.key), with_data())
+    with pytest.raises(WriteConflictError):
+        await etcd3.begin_update(cached.key).delete()
+
+
+async def test_a_write_whose_response_is_lost_is_not_repeated(store, etcd3, cached):
+    put = store.optimistic_put
+
+    async def lose_response(*arguments, **options):
+        await put(*arguments, **options)
+        raise RequestTimeoutError
+
+    store.optimistic_put = lose_response
+    with pytest.raises(RequestTimeoutError):
+        await update_with_retry(etcd3.begin_update(cached.key), with_data(v="new"))
