@@ -2,10 +2,10 @@
 
 import asyncio
 
-from kube.etcd.server.http2.connection import Connection
-from kube.etcd.server.http2.frames import ErrorCode
-from kube.etcd.server.http2.hpack import encode
-from kube.etcd.server.http2.stream import Stream
+from kube.etcd.http2.connection import Connection
+from kube.etcd.http2.frames import ErrorCode
+from kube.etcd.http2.hpack import encode
+from kube.etcd.http2.stream import Stream
 from kube.etcd.server.page_router import HttpEndpointRouter
 
 

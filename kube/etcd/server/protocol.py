@@ -10,10 +10,10 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from kube.base.wire.pages import SingleRequestHTTPProtocol
+from kube.etcd.http2.connection import Connection
+from kube.etcd.http2.frames import PREFACE
+from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.server.calls import Dispatcher
-from kube.etcd.server.http2.connection import Connection
-from kube.etcd.server.http2.frames import PREFACE
-from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.page_router import HttpEndpointRouter
 
 _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")

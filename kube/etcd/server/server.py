@@ -17,12 +17,12 @@ from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
+from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.server.auth_service import AuthService
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.cluster_service import ClusterService
 from kube.etcd.server.concurrency_service import ElectionService, LockService
 from kube.etcd.server.health_service import HealthService
-from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.kv_service import KVService
 from kube.etcd.server.leadership import LeadershipMonitor
 from kube.etcd.server.lease_service import LeaseService

@@ -9,12 +9,12 @@ import tracemalloc
 import pytest
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.etcd.http2 import frames
+from kube.etcd.http2.connection import Connection
+from kube.etcd.http2.hpack import encode
+from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
-from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.connection import Connection
-from kube.etcd.server.http2.hpack import encode
-from kube.etcd.server.http2.limits import Http2Limits
 
 PATH = "/etcdserverpb.KV/Put"
 HEADERS = encode([(b":method", b"POST"), (b":path", PATH.encode()), (b"content-type", b"application/grpc")])

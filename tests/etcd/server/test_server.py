@@ -11,10 +11,10 @@ from pathlib import Path
 import grpc.aio
 import pytest
 
+from kube.etcd.http2 import frames
+from kube.etcd.http2.hpack import encode
 from kube.etcd.protobuf import messages
 from kube.etcd.server import server
-from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.hpack import encode
 from kube.etcd.server.maintenance_service import SERVER_VERSION
 from kube.etcd.server.server import EtcdServerConfig
 from kube.store.administration import Alarm, AlarmType
@@ -287,7 +287,7 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     await serving.store.put(b"k", b"v" * 1_000_000)
     host, port = serving.endpoint.split(":")
     reader, writer = await asyncio.open_connection(host, int(port), limit=1024)
-    from kube.etcd.server.http2.hpack import encode
+    from kube.etcd.http2.hpack import encode
 
     head = encode(
         [

@@ -6,10 +6,10 @@ from typing import Any
 import grpc.aio
 import pytest
 
+from kube.etcd.http2 import frames
+from kube.etcd.http2.hpack import encode
 from kube.etcd.protobuf import messages
 from kube.etcd.server import calls, watch_service
-from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.hpack import encode
 from kube.etcd.server.watch_service import (
     DUPLICATE_ID,
     EMPTY_RANGE,

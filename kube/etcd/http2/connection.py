@@ -10,11 +10,11 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.frames import ConnectionFault, ErrorCode, Http2StreamError, Setting
-from kube.etcd.server.http2.hpack import Decoder, HeaderListTooLargeError, Headers, HpackError
-from kube.etcd.server.http2.limits import Http2Limits
-from kube.etcd.server.http2.stream import Stream
+from kube.etcd.http2 import frames
+from kube.etcd.http2.frames import ConnectionFault, ErrorCode, Http2StreamError, Setting
+from kube.etcd.http2.hpack import Decoder, HeaderListTooLargeError, Headers, HpackError
+from kube.etcd.http2.limits import Http2Limits
+from kube.etcd.http2.stream import Stream
 
 _MAX_ENDED_STREAMS: Final = 512
 """The number of closed stream IDs to remember, since frames for them may still arrive."""

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.frames import ErrorCode, Setting
-from kube.etcd.server.http2.hpack import encode
-from tests.etcd.server.http2.client import END, HEAD, REQUEST, TAIL, Peer, setting, window
+from kube.etcd.http2 import frames
+from kube.etcd.http2.frames import ErrorCode, Setting
+from kube.etcd.http2.hpack import encode
+from tests.etcd.http2.client import END, HEAD, REQUEST, TAIL, Peer, setting, window
 
 # ---- the start of a connection
 

@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Protocol
 
-from kube.etcd.server.http2.frames import ErrorCode
+from kube.etcd.http2.frames import ErrorCode
 
 
 class StreamReceiver(Protocol):
