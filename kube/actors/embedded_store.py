@@ -18,7 +18,7 @@ from kube.base.errors import ListenError, require_address
 from kube.base.on_demand import LazyModule
 from kube.base.paths import pin_path
 from kube.etcd.client.config import Etcd3Config, parse_url
-from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
+from kube.etcd.protobuf.extra import require_grpc_dependencies
 from kube.store.client import StoreClient
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
@@ -162,7 +162,7 @@ async def connect_to_etcd(given: str | Etcd3Config, clock: Clock, parts: AsyncEx
     """The connection lasts until ``parts`` is closed. Raises StoreError, EtcdURLError or MissingGrpcDependencyError."""
     config = parse_url(given) if isinstance(given, str) else given
     require_grpc_dependencies()
-    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: imports grpc
+    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: imports protobuf
 
     store = Etcd3Store(config, clock)
     parts.push_async_callback(store.aclose)
@@ -187,7 +187,7 @@ async def serve_etcd_api(
     store: EmbeddedStore, clock: Clock, address: tuple[str, int], parts: AsyncExitStack
 ) -> None:
     """Serves until ``parts`` is closed. Raises ListenError or MissingGrpcDependencyError."""
-    require_grpc_dependencies(SERVER_MODULES)
+    require_grpc_dependencies()
     from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # lazy import: imports protobuf
 
     server = EtcdServer(store, clock)

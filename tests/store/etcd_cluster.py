@@ -4,6 +4,7 @@ Each member is a ``Server``: ``kill``, ``pause`` and ``resume`` it, or ``start``
 waits for a leader, so after a majority was killed, ``launch`` each member before you ``wait`` for any.
 """
 
+import threading
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -58,6 +59,34 @@ def run_etcd_cluster(directory: Path) -> Iterator[EtcdCluster]:
     finally:
         for member in members:
             member.kill()
+
+
+@contextmanager
+def frozen(member: Server) -> Iterator[None]:
+    member.pause()
+    try:
+        yield
+    finally:
+        member.resume()
+
+
+@contextmanager
+def lagging(member: Server) -> Iterator[None]:
+    """The member runs only in short bursts, so it often gets a request before it has applied the previous write."""
+    stopped = threading.Event()
+
+    def stutter() -> None:
+        while not stopped.wait(0.003):
+            with frozen(member):
+                stopped.wait(0.01)
+
+    thread = threading.Thread(target=stutter)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ from kube.base.logging import get_logger
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
 from kube.cli.envtest.journal import StoreJournalFile
 from kube.cli.errors import CommandError, warn
-from kube.etcd.protobuf.extra import SERVER_MODULES, MissingGrpcDependencyError, require_grpc_dependencies
+from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 
@@ -104,7 +104,7 @@ async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalS
     finally:
         loop.remove_reader(listener.fileno())
     try:
-        require_grpc_dependencies(SERVER_MODULES)
+        require_grpc_dependencies()
     except MissingGrpcDependencyError as error:
         get_logger(__name__).error("a client of etcd cannot be served", error=str(error))
         listener.setblocking(False)

@@ -57,7 +57,6 @@ async def backup_from_endpoint(
     endpoint: str, cacert: str, cert: str, key: str
 ) -> AsyncGenerator[bytes, None]:
     """Yields the chunks of a running store's backup. Raises StoreError or CommandError."""
-    os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     scheme, _, address = endpoint.rpartition("://")
     if "," in endpoint:
         raise CommandError(f"{endpoint} has more than one endpoint: name the one to save")
@@ -76,7 +75,7 @@ async def backup_from_endpoint(
         config = parse_url(url, ca_file=cacert, cert_file=cert, key_file=key)
     except (EtcdURLError, MissingGrpcDependencyError) as error:
         raise CommandError(str(error)) from None
-    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: needs grpc
+    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: needs protobuf
 
     try:
         store = Etcd3Store(config, SystemClock())

@@ -34,7 +34,6 @@ from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cluster.names import NamedCluster, reserve_cluster_name
-from kube.etcd.protobuf.extra import SERVER_AND_CLIENT_MODULES
 
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
@@ -474,9 +473,7 @@ def _parse_store_url(url: str, **files: str) -> Any:
     """Parses the ``--store`` URL into an Etcd3Config. Raises CommandError."""
     from kube.etcd.client.config import EtcdURLError, parse_url  # noqa: PLC0415  # lazy import: only --store needs it
 
-    # Silence gRPC's own error output, because this command reports the same errors more clearly.
-    os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    require_etcd_dependencies(SERVER_AND_CLIENT_MODULES)
+    require_etcd_dependencies()
     try:
         return parse_url(url, **files)
     except EtcdURLError as error:

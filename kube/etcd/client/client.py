@@ -8,12 +8,10 @@ replaced, the client stops sending requests, because its watches and caches hold
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
 from functools import partial
 from typing import Any, Final, NoReturn
 
-import grpc
-import grpc.aio
 from msgspec.structs import replace
 
 from kube.base.backoff import Backoff
@@ -26,6 +24,7 @@ from kube.etcd.client.errors import (
     EMPTY_REQUEST_CONTEXT,
     AccessDeniedError,
     ConnectionLostError,
+    GrpcError,
     PermissionDeniedError,
     RequestErrorContext,
     StaleTokenError,
@@ -36,6 +35,7 @@ from kube.etcd.client.errors import (
 )
 from kube.etcd.client.login import AuthTokenCache
 from kube.etcd.protobuf import messages
+from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.store.errors import LearnerError, NoLeaderError, StoppedError, StoreError, TooManyRequestsError
 
 KV: Final = "/etcdserverpb.KV/"
@@ -53,7 +53,6 @@ _RETRY: Final = Backoff(initial=0.05, cap=0.5)
 RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLeaderError, LearnerError)
 """Errors after which a retry may succeed, on another member or later on the same one."""
 _NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
-_REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
 """The gRPC methods that are linearizable."""
 NO_OP: Final = messages.RequestOp(request_txn=messages.TxnRequest())
@@ -102,10 +101,10 @@ class EtcdClient:
         deadline = clock.monotonic() + self.config.request_timeout
         attempt = 0
         while True:
-            endpoint = self.endpoints.next_endpoint()
-            left = deadline - clock.monotonic()
-            share = left if is_write or len(self.endpoints) == 1 else min(left, self.per_endpoint_timeout())
             try:
+                endpoint = await self.endpoints.next_endpoint(deadline - clock.monotonic())
+                left = deadline - clock.monotonic()
+                share = left if is_write else min(left, self.per_endpoint_timeout())
                 response = await self.call_endpoint(endpoint, path, request, asked, seconds=max(share, 0.001))
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))
@@ -132,63 +131,59 @@ class EtcdClient:
             raise self.replaced
         # A linearizable response is never older than a revision that this client has already seen.
         floor = self.revision if path in _LINEARIZABLE and not getattr(request, "serializable", False) else 0
-        metadata = await self.get_call_metadata(endpoint)
+        token = await self._get_token(endpoint, path)
         try:
-            response = await endpoint.get_stub(path)(
-                request,
-                timeout=seconds or self.config.request_timeout,
-                metadata=metadata,
+            encoded = await endpoint.get_connection().call(
+                endpoint.encode_headers(path, token),
+                request.SerializeToString(),
+                seconds or self.config.request_timeout,
             )
-        except grpc.aio.AioRpcError as error:
-            raise self._handle_rpc_error(
-                error.code(), error.details(), asked, endpoint, dict(metadata).get("token", "")
-            ) from None
+        except GrpcError as error:
+            raise self._handle_rpc_error(error, asked, endpoint, token) from None
         if endpoint.failures:
             self.endpoints.record_success(endpoint)
+        response: Any = methods_by_path()[path].response.FromString(encoded)
         self._validate_and_record_header(response.header, floor, endpoint)
         return response
 
-    async def get_call_metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
-        """Returns the gRPC metadata for a call, logging in first if needed. The metadata asks etcd to fail
-        the call immediately if there is no leader. Raises StoreError.
-        """
-        if not self.config.user:
-            return (_REQUIRE_LEADER_METADATA,)
-        token = await self._login.get_token(partial(self._authenticate, endpoint))
-        return (_REQUIRE_LEADER_METADATA, ("token", token)) if token else (_REQUIRE_LEADER_METADATA,)
+    async def stream(self, endpoint: Endpoint, path: str, request: Any) -> AsyncGenerator[list[Any], None]:
+        """Calls a method with many responses, and yields those that have arrived together. Raises StoreError."""
+        method = methods_by_path()[path]
+        token = await self._get_token(endpoint, path)
+        try:
+            connection = endpoint.get_connection()
+            headers = endpoint.encode_headers(path, token)
+            call = connection.start_call(
+                headers, request.SerializeToString(), is_streaming=method.streams_requests
+            )
+            try:
+                while encoded := await connection.read(call):
+                    yield [method.response.FromString(each) for each in encoded]
+            finally:
+                connection.cancel(call)
+        except GrpcError as error:
+            raise self._handle_rpc_error(error, EMPTY_REQUEST_CONTEXT, endpoint, token) from None
+
+    async def _get_token(self, endpoint: Endpoint, path: str) -> str:
+        """Logs in if necessary. Returns an empty string if the call needs no token. Raises StoreError."""
+        if not self.config.user or path == _AUTHENTICATE:
+            return ""
+        return await self._login.get_token(partial(self._authenticate, endpoint))
 
     async def _authenticate(self, endpoint: Endpoint) -> str:
         request = messages.AuthenticateRequest(name=self.config.user, password=self.config.password)
-        try:
-            response = await endpoint.get_stub(_AUTHENTICATE)(request, timeout=self.config.request_timeout)
-        except grpc.aio.AioRpcError as error:
-            raise self._handle_rpc_error(
-                error.code(), error.details(), EMPTY_REQUEST_CONTEXT, endpoint
-            ) from None
-        token: str = response.token
+        token: str = (await self.call_endpoint(endpoint, _AUTHENTICATE, request)).token
         return token
 
-    async def get_stream_error(self, call: Any, endpoint: Endpoint) -> StoreError:
-        code, details = await call.code(), await call.details()
-        if code is grpc.StatusCode.OK:
-            self.endpoints.record_failure(endpoint)
-            return ConnectionLostError(endpoint.address, "the member closed the stream")
-        return self._handle_rpc_error(code, details, EMPTY_REQUEST_CONTEXT, endpoint)
-
     def _handle_rpc_error(
-        self,
-        code: grpc.StatusCode,
-        details: str | None,
-        asked: RequestErrorContext,
-        endpoint: Endpoint,
-        token: str | None = None,
+        self, error: GrpcError, asked: RequestErrorContext, endpoint: Endpoint, token: str
     ) -> StoreError:
         """Converts a gRPC status to a StoreError, and updates endpoint health and login state. ``token`` is
-        the auth token that the request carried, if known.
+        the auth token that the request carried.
         """
         known = replace(asked, current_revision=self.revision, compact_revision=self.compact_revision)
-        failure = error_from_rpc(code.name, details or "", known, endpoint.address)
-        if isinstance(failure, RETRYABLE_ENDPOINT_ERRORS) or code is grpc.StatusCode.DEADLINE_EXCEEDED:
+        failure = error_from_rpc(error.status, error.detail, known, endpoint.address)
+        if isinstance(failure, RETRYABLE_ENDPOINT_ERRORS) or error.status == "DEADLINE_EXCEEDED":
             self.endpoints.record_failure(endpoint)
         if isinstance(failure, StaleTokenError):
             self._login.invalidate(token)
@@ -202,7 +197,7 @@ class EtcdClient:
     def is_retryable(self, error: StoreError, *, is_write: bool = False) -> bool:
         if isinstance(error, AccessDeniedError):
             return isinstance(error, StaleTokenError) and bool(self.config.user)
-        if isinstance(error, StoreReplacedError):
+        if isinstance(error, StoreReplacedError) or self.endpoints.is_closed:
             return False
         if is_write:
             return isinstance(error, _NOT_APPLIED_ERRORS)

@@ -1,103 +1,126 @@
-"""Picks etcd endpoints round-robin, and skips those that failed recently while others are available."""
+"""Connects to etcd's members, and picks them round-robin. Those that failed recently are skipped if possible."""
 
 import asyncio
-import contextlib
-from collections.abc import Callable, Iterator, Mapping
-from functools import partial
-from typing import Any, Final
-
-import grpc
-import grpc.aio
+import socket
+import ssl
+from collections.abc import Callable, Iterator
+from typing import Final
 
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
-from kube.base.concurrency.tasks import wait_for_task
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
-from kube.etcd.protobuf.descriptors import GrpcMethod, methods_by_path
+from kube.etcd.client.connection import GrpcConnection
+from kube.etcd.client.errors import NOT_PROCESSED, GrpcError, UnreachableError
+from kube.etcd.http2 import hpack
+from kube.store.errors import StoppedError
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
 """The back-off after an endpoint fails. The endpoint is avoided during that time, unless all endpoints are
 backing off.
 """
-
-_OPTIONS: Final = (
-    ("grpc.enable_retries", 0),  # only this client knows which requests are safe to retry
-    ("grpc.max_receive_message_length", -1),
-    ("grpc.max_send_message_length", -1),
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 1_000),  # gRPC also uses this as the connect timeout
-    ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.keepalive_time_ms", 10_000),  # etcd rejects pings more frequent than every 5 s
-    ("grpc.keepalive_timeout_ms", 5_000),
-    ("grpc.http2.ping_timeout_ms", 5_000),
-    ("grpc.http2.max_pings_without_data", 0),
-    ("grpc.enable_http_proxy", 0),  # grpc would use a proxy even for localhost
-    ("grpc.use_local_subchannel_pool", 1),  # don't share connections with other gRPC channels in this process
-)
-
-
-_KEEP_ALIVE: Final = "/etcdserverpb.Lease/LeaseKeepAlive"
-_STATUS_TASK: Final = "_AioCall._handle_status_once_received"
-_SETTLE_SECONDS: Final = 0.2
+_UNIX: Final = "unix:"
+_NO_RESPONSE: Final = "the member did not respond"
 
 
 class Endpoint:
-    """The connection to one etcd member. After a failure, it backs off until the monotonic time ``retry_at``."""
+    """One etcd member. After a failure, it backs off until the monotonic time ``retry_at``."""
 
-    def __init__(self, address: str, channel: grpc.aio.Channel) -> None:
+    def __init__(self, address: str, tls: ssl.SSLContext | None) -> None:
         self.address = address
-        self.channel = channel
         self.failures = 0
         self.retry_at = 0.0
-        self._calls: dict[str, Callable[..., Any]] = {}
+        self.connecting: asyncio.Task[None] | None = None
+        self._tls = tls
+        self._authority = "localhost" if address.startswith(_UNIX) else address
+        self._connections: list[GrpcConnection] = []
+        """The last one takes new calls. The others only finish theirs."""
+        self._headers: dict[str, tuple[str, bytes]] = {}
+        """The last token and header block of each method."""
 
-    def get_stub(self, path: str) -> Callable[..., Any]:
-        """Returns the gRPC stub for ``/package.Service/Method``."""
-        call = self._calls.get(path)
-        if call is None:
-            method = methods_by_path()[path]
-            call = self._calls[path] = self._get_stub_factory(method)(
-                path,
-                request_serializer=method.request.SerializeToString,
-                response_deserializer=method.response.FromString,
-            )
-            if path == _KEEP_ALIVE:
-                call = self._calls[path] = partial(_call_stream_once, call)
-        return call
+    @property
+    def is_connected(self) -> bool:
+        return bool(self._connections) and self._connections[-1].accepts_calls
 
-    def _get_stub_factory(self, method: GrpcMethod) -> Callable[..., Callable[..., Any]]:
-        makers: Mapping[tuple[bool, bool], Callable[..., Callable[..., Any]]] = {
-            (False, False): self.channel.unary_unary,
-            (False, True): self.channel.unary_stream,
-            (True, True): self.channel.stream_stream,
-        }
-        return makers[method.streams_requests, method.streams_responses]
+    def get_connection(self) -> GrpcConnection:
+        if not self.is_connected:
+            raise GrpcError(NOT_PROCESSED, "the connection was closed")
+        return self._connections[-1]
 
+    def encode_headers(self, path: str, token: str) -> bytes:
+        """The headers ask etcd to fail the call immediately if there is no leader."""
+        known = self._headers.get(path)
+        if known is None or known[0] != token:
+            headers = {
+                ":method": "POST",
+                ":scheme": "http" if self._tls is None else "https",
+                ":path": path,
+                ":authority": self._authority,
+                "content-type": "application/grpc",
+                "te": "trailers",
+                "hasleader": "true",
+                "token": token,
+            }
+            block = hpack.encode((name.encode(), value.encode()) for name, value in headers.items() if value)
+            known = self._headers[path] = token, block
+        return known[1]
 
-async def _call_stream_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
-    """Sends one request on a new stream and returns the first response. This is needed for lease renewal,
-    which etcd offers only as a streaming call.
-    """
-    async for response in stream(iter((request,)), **options):
-        return response
-    raise grpc.aio.AioRpcError(
-        grpc.StatusCode.UNAVAILABLE,
-        grpc.aio.Metadata(),
-        grpc.aio.Metadata(),
-        "the member closed the stream",
-    )
+    async def connect(self) -> None:
+        """Waits for the member's HTTP/2 settings, because the kernel accepts connections for a frozen process too."""
+        connection = await self._open_connection()
+        self._connections = [each for each in self._connections if not each.closed.is_set()] + [connection]
+        try:
+            await connection.handshake_ended.wait()
+        except asyncio.CancelledError:
+            connection.close(_NO_RESPONSE)
+            raise
+        if connection.close_reason:
+            raise ConnectionError(connection.close_reason)
+
+    async def _open_connection(self) -> GrpcConnection:
+        loop, tls = asyncio.get_running_loop(), self._tls
+        if self.address.startswith(_UNIX):
+            if not hasattr(socket, "AF_UNIX"):
+                raise OSError("this Python has no Unix sockets: use etcd://HOST:PORT")
+            path = self.address.removeprefix(_UNIX)
+            name = self._authority if tls else None
+            return (await loop.create_unix_connection(GrpcConnection, path, ssl=tls, server_hostname=name))[1]
+        host, _, port = self.address.rpartition(":")
+        host = host.strip("[]")
+        name = host if tls else None
+        found = await loop.getaddrinfo(host, int(port), type=socket.SOCK_STREAM)
+        # A name can stand for several members, so one that hangs must not be the first in every attempt.
+        first = self.failures % len(found)
+        errors: list[str] = []
+        for *_, address in found[first:] + found[:first]:
+            try:
+                opening = loop.create_connection(
+                    GrpcConnection, str(address[0]), int(port), ssl=tls, server_hostname=name
+                )
+                return (await opening)[1]
+            except OSError as error:
+                errors.append(str(error) or type(error).__name__)
+        raise ConnectionError("; ".join(errors))
+
+    async def aclose(self) -> None:
+        for connection in self._connections:
+            connection.close("the client was closed")
+            await connection.closed.wait()
 
 
 class EndpointPool:
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
-        """Must be called on a running event loop. Raises EtcdURLError if a certificate can't be read."""
+        """Raises EtcdURLError if a certificate can't be read."""
         self.addresses = config.endpoints
         self._clock = clock
-        credentials = _load_tls_credentials(config) if config.is_secure else None
-        self._all = [Endpoint(address, _create_channel(address, credentials)) for address in config.endpoints]
+        self._connect_timeout = config.request_timeout
+        tls = _create_tls_context(config) if config.is_secure else None
+        self._all = [Endpoint(address, tls) for address in config.endpoints]
         self._turn = 0
+        self._tasks = TaskOwner("etcd3 connections")
+        self._connect_error = _NO_RESPONSE
 
     def __len__(self) -> int:
         return len(self._all)
@@ -105,16 +128,44 @@ class EndpointPool:
     def __iter__(self) -> Iterator[Endpoint]:
         return iter(tuple(self._all))
 
-    def next_endpoint(self) -> Endpoint:
-        """Returns the next endpoint that is not backing off, or else the endpoint whose back-off ends first."""
-        now = self._clock.monotonic()
-        count = len(self._all)
-        for step in range(count):
-            endpoint = self._all[(self._turn + step) % count]
-            if endpoint.retry_at <= now:
-                self._turn = (self._turn + step + 1) % count
-                return endpoint
-        return min(self._all, key=lambda each: each.retry_at)
+    @property
+    def is_closed(self) -> bool:
+        return self._tasks.closed
+
+    async def next_endpoint(self, seconds: float) -> Endpoint:
+        """Returns the next connected endpoint that is not backing off, or else the one whose back-off ends
+        first. If none is connected, waits up to ``seconds``. Raises UnreachableError or StoppedError.
+        """
+        if self._tasks.closed:
+            raise StoppedError
+        for _ in self._all:
+            endpoint = self._all[self._turn]
+            self._turn = (self._turn + 1) % len(self._all)
+            if not endpoint.failures or endpoint.retry_at <= self._clock.monotonic():
+                if endpoint.is_connected:
+                    return endpoint
+                self._start_connecting(endpoint)
+        if not any(each.is_connected for each in self._all):
+            attempts = [self._start_connecting(each) for each in self._all]
+            await asyncio.wait(attempts, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)  # noqa: TID251  # its sets are not used
+        if connected := [each for each in self._all if each.is_connected]:
+            return min(connected, key=lambda each: each.retry_at)
+        raise UnreachableError(self.addresses, self._connect_error)
+
+    def _start_connecting(self, endpoint: Endpoint) -> "asyncio.Task[None]":
+        if endpoint.connecting is None or endpoint.connecting.done():
+            endpoint.connecting = self._tasks.start(self._connect(endpoint), name="connect")
+        return endpoint.connecting
+
+    async def _connect(self, endpoint: Endpoint) -> None:
+        try:
+            async with asyncio.timeout(self._connect_timeout):
+                await endpoint.connect()
+        except (OSError, ValueError) as error:  # ValueError is for a malformed name or port
+            self._connect_error = str(error) or _NO_RESPONSE
+            self.record_failure(endpoint)
+        else:
+            self._connect_error = _NO_RESPONSE
 
     def record_failure(self, endpoint: Endpoint) -> None:
         endpoint.retry_at = self._clock.monotonic() + _BACKOFF.delay(endpoint.failures)
@@ -125,46 +176,29 @@ class EndpointPool:
         endpoint.retry_at = 0.0
 
     async def aclose(self) -> None:
-        """Closes all channels, which cancels their calls."""
+        """Closes all connections, which fails their calls."""
+        await self._tasks.aclose()
         for endpoint in self._all:
-            await endpoint.channel.close()
-        await _wait_for_grpc_tasks()
+            await endpoint.aclose()
 
 
-async def _wait_for_grpc_tasks() -> None:
-    """Waits for grpc's internal tasks that fetch the status of each call. They finish shortly after the call.
-
-    grpc does not reveal which client a task belongs to, so this waits for the tasks of all clients, up to a
-    timeout.
-    """
-    waiting = [
-        task
-        for task in sorted(asyncio.all_tasks(), key=lambda task: task.get_name())
-        if getattr(task.get_coro(), "__qualname__", "") == _STATUS_TASK
-    ]
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_SETTLE_SECONDS):
-            for task in waiting:
-                await wait_for_task(task)
+def _create_tls_context(config: Etcd3Config) -> ssl.SSLContext:
+    authorities = _read_pem_file(config.ca_file, "certificate authority", pem.normalize_certificates)
+    key = _read_pem_file(config.key_file, "client key", pem.normalize_private_key)
+    certificate = _read_pem_file(config.cert_file, "client certificate", pem.normalize_certificates)
+    try:
+        context = pem.create_client_tls_context(authorities)
+        if certificate:
+            pem.load_cert_chain_from_pem(context, certificate, key)
+    except (pem.PEMError, ssl.SSLError) as error:
+        raise EtcdURLError(f"the certificates for etcd cannot be used: {error}") from None
+    context.set_alpn_protocols(["h2"])
+    return context
 
 
-def _create_channel(address: str, credentials: grpc.ChannelCredentials | None) -> grpc.aio.Channel:
-    if credentials is None:
-        return grpc.aio.insecure_channel(address, _OPTIONS)
-    return grpc.aio.secure_channel(address, credentials, _OPTIONS)
-
-
-def _load_tls_credentials(config: Etcd3Config) -> grpc.ChannelCredentials:
-    return grpc.ssl_channel_credentials(
-        _read_pem_file(config.ca_file, "certificate authority", pem.normalize_certificates),
-        _read_pem_file(config.key_file, "client key", pem.normalize_private_key),
-        _read_pem_file(config.cert_file, "client certificate", pem.normalize_certificates),
-    )
-
-
-def _read_pem_file(path: str, what: str, found_in: Callable[[bytes], bytes]) -> bytes | None:
+def _read_pem_file(path: str, what: str, found_in: Callable[[bytes], bytes]) -> bytes:
     if not path:
-        return None
+        return b""
     try:
         return found_in(expand_path(path).read_bytes())
     except OSError as error:

@@ -12,6 +12,17 @@ from msgspec import Struct
 from kube.store import errors
 from kube.store.errors import Code, StoreError
 
+NOT_PROCESSED: Final = "NOT_PROCESSED"
+"""Stands for the status of a call that was not sent, or that the member has refused to begin."""
+
+
+@dataclass(eq=False)
+class GrpcError(Exception):
+    """A failed call, before its conversion to a StoreError. ``status`` is the name of the gRPC status code."""
+
+    status: str
+    detail: str
+
 
 @dataclass(eq=False)
 class UnreachableError(StoreError):
@@ -142,7 +153,6 @@ _AUTH_ERROR_BY_MESSAGE: Final[Mapping[str, type[AccessDeniedError]]] = {
     "etcdserver: authentication failed": AccessDeniedError,
     "etcdserver: permission denied": PermissionDeniedError,
 }
-_NOT_CONNECTED: Final = ("failed to connect to all addresses", "DNS resolution failed", "name resolution")
 _TOO_LARGE: Final = "message larger than max"
 
 
@@ -170,9 +180,9 @@ def error_from_rpc(code: str, detail: str, asked: RequestErrorContext, endpoint:
         return QuotaReachedError()
     if known is not None:
         return known
+    if code == NOT_PROCESSED:
+        return UnreachableError((endpoint,), detail)
     if code == "UNAVAILABLE":
-        if any(words in detail for words in _NOT_CONNECTED):
-            return UnreachableError((endpoint,), detail)
         return ConnectionLostError(endpoint, detail)
     if code == "DEADLINE_EXCEEDED":
         return errors.RequestTimeoutError()

@@ -2,10 +2,8 @@
 
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 
-import grpc
-import grpc.aio
 from msgspec.structs import replace
 
 from kube.base.clock import Clock, get_underlying_clock
@@ -77,7 +75,7 @@ class Etcd3Store(StoreClient):
         await self._client.current_revision()
 
     async def aclose(self) -> None:
-        """Ends all watches and cancels all requests."""
+        """Ends all watches and fails all requests."""
         await self._watches.aclose()
         await self._client.aclose()
 
@@ -242,18 +240,14 @@ class Etcd3Store(StoreClient):
         StoreError partway through.
         """
         client = self._client
-        endpoint = client.endpoints.next_endpoint()
+        endpoint = await client.endpoints.next_endpoint(self.config.request_timeout)
         await client.call_endpoint(endpoint, MAINTENANCE + "Status", messages.StatusRequest())
-        call = endpoint.get_stub(MAINTENANCE + "Snapshot")(
-            messages.SnapshotRequest(), metadata=await client.get_call_metadata(endpoint)
-        )
-        try:
-            while (response := await call.read()) is not grpc.aio.EOF:
-                yield response.blob
-        except grpc.aio.AioRpcError:
-            raise await client.get_stream_error(call, endpoint) from None
-        finally:
-            call.cancel()
+        async with aclosing(
+            client.stream(endpoint, MAINTENANCE + "Snapshot", messages.SnapshotRequest())
+        ) as stream:
+            async for responses in stream:
+                for response in responses:
+                    yield response.blob
 
     async def status(self) -> StoreStatus:
         """Returns the status of whichever etcd member responds. ``compact_revision`` is the latest one known

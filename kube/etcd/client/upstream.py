@@ -6,10 +6,9 @@ disconnect, it resumes on another member.
 
 import asyncio
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from typing import Any, Final
 
-import grpc
-import grpc.aio
 from msgspec import Struct
 
 from kube.base.backoff import Backoff, BackoffState
@@ -18,6 +17,7 @@ from kube.etcd.client.client import WATCH, EtcdClient
 from kube.etcd.client.endpoints import Endpoint
 from kube.etcd.client.errors import (
     AccessDeniedError,
+    ConnectionLostError,
     RequestErrorContext,
     UnexpectedError,
     error_from_message,
@@ -55,14 +55,16 @@ async def watch_with_reconnect(
     retry = BackoffState(_RETRY)
     denied = False
     while True:
-        endpoint = client.endpoints.next_endpoint()
         try:
-            async for events in _stream_events_from_endpoint(
+            endpoint = await client.endpoints.next_endpoint(client.config.request_timeout)
+            stream = _stream_events_from_endpoint(
                 client, endpoint, key, range_end, following, prev_kv=prev_kv
-            ):
-                retry.reset()
-                denied = False
-                yield events
+            )
+            async with aclosing(stream):
+                async for events in stream:
+                    retry.reset()
+                    denied = False
+                    yield events
         except CompactedError:
             raise
         except StoreError as error:
@@ -73,7 +75,7 @@ async def watch_with_reconnect(
                     raise
                 denied = True
             following.error = error
-            log.info("watch of etcd continues at another member", endpoint=endpoint.address, error=str(error))
+            log.info("watch of etcd continues at another member", error=str(error))
         await client.clock.sleep(retry.next())
 
 
@@ -96,35 +98,27 @@ async def _stream_events_from_endpoint(
         prev_kv=prev_kv,
         fragment=True,
     )
-    call = endpoint.get_stub(WATCH)(metadata=await client.get_call_metadata(endpoint))
+    stream = client.stream(endpoint, WATCH, messages.WatchRequest(create_request=create))
     try:
         async with asyncio.timeout(client.per_endpoint_timeout()):
-            await call.write(messages.WatchRequest(create_request=create))
-            response = await call.read()
+            responses = await anext(stream, None)
         pieces: list[Any] = []
-        while response is not grpc.aio.EOF:
-            if response.canceled:
-                raise _cancellation_error(response, following.next_revision)
-            if response.created:
+        while responses:
+            if responses[0].created and not responses[0].canceled:
                 client.endpoints.record_success(endpoint)
                 if following.is_live:
                     following.is_live = False
-                    following.next_revision = max(following.next_revision, response.header.revision + 1)
+                    following.next_revision = max(following.next_revision, responses[0].header.revision + 1)
                     yield []
-            pieces.extend(response.events)
-            if pieces and not response.fragment:
-                events, pieces = _drop_events_before(following.next_revision, pieces), []
-                if events:
-                    # Advance only on events. Before etcd 3.4.31 and 3.5.13, a progress notification could
-                    # overtake events (etcd issues 15220, 17507).
-                    following.next_revision = events[-1].kv.mod_revision + 1
-                    client.record_revision(following.next_revision - 1)
-                    yield events
-            response = await call.read()
-        raise await client.get_stream_error(call, endpoint)
-    # grpc raises InvalidStateError on a write to a closed stream.
-    except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
-        raise await client.get_stream_error(call, endpoint) from None
+            if events := _take_new_events(responses, pieces, following):
+                client.record_revision(following.next_revision - 1)
+                yield events
+            for response in responses:
+                if response.canceled:
+                    raise _cancellation_error(response, following.next_revision)
+            responses = await anext(stream, None)
+        client.endpoints.record_failure(endpoint)
+        raise ConnectionLostError(endpoint.address, "the member closed the stream")
     except TimeoutError:
         client.endpoints.record_failure(endpoint)
         raise RequestTimeoutError from None
@@ -132,7 +126,23 @@ async def _stream_events_from_endpoint(
         client.endpoints.record_failure(endpoint)
         raise
     finally:
-        call.cancel()
+        await stream.aclose()
+
+
+def _take_new_events(responses: list[Any], pieces: list[Any], following: WatchCursor) -> list[Any]:
+    """Returns the events of whole revisions, and advances the cursor. Fragments remain in ``pieces``."""
+    events: list[Any] = []
+    for response in responses:
+        if response.canceled:
+            break
+        pieces.extend(response.events)
+        if pieces and not response.fragment:
+            events += _drop_events_before(following.next_revision, pieces)
+            # Advance only on events. Before etcd 3.4.31 and 3.5.13, a progress notification could overtake
+            # events (etcd issues 15220, 17507).
+            following.next_revision = max(following.next_revision, pieces[-1].kv.mod_revision + 1)
+            pieces.clear()
+    return events
 
 
 def _drop_events_before(revision: int, events: list[Any]) -> list[Any]:

@@ -20,9 +20,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.etcd.protobuf.extra import SERVER_MODULES, require_grpc_dependencies
+from kube.etcd.protobuf.extra import require_grpc_dependencies
 
-require_grpc_dependencies(SERVER_MODULES)
+require_grpc_dependencies()
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # must follow the check for the optional dependencies
 from google.protobuf.message import Message  # noqa: E402  # must follow the check for the optional dependencies

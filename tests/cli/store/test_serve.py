@@ -188,7 +188,7 @@ def test_certificates_that_are_none(tmp_path: Path) -> None:
 
 def test_without_the_extra_the_command_that_installs_it_is_named() -> None:
     line = refusal(module="google.protobuf")
-    assert line == f"Error: etcd's gRPC API needs protobuf: {build_pip_install_command('grpcio', 'protobuf')}"
+    assert line == f"Error: etcd's gRPC API needs protobuf: {build_pip_install_command('protobuf')}"
 
 
 @pytest.mark.parametrize(

@@ -254,7 +254,6 @@ def test_a_store_that_runs_is_asked_over_its_endpoint_instead(tmp_path: Path) ->
 
 
 def test_a_store_that_runs_is_saved_over_its_etcd_api(tmp_path: Path) -> None:
-    pytest.importorskip("grpc")
     server = kube_store(tmp_path)
     server.start()
     try:

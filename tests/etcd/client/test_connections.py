@@ -9,13 +9,14 @@ import pytest
 
 from kube import Cluster, open_store
 from kube.base.clock import SystemClock
+from kube.etcd.client import connection
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.errors import StoreReplacedError, UnreachableError
-from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError, StoreError
+from kube.store.errors import CompactedError, StoppedError, StoreError
 from kube.store.kv import Event, WatchBatch
 from tests.etcd.administrator import Administrator
 from tests.etcd.peer.proxy import Proxy
-from tests.store.etcd_cluster import EtcdCluster
+from tests.store.etcd_cluster import EtcdCluster, frozen
 from tests.store.servers import DEBIAN, Server, etcd, free_port
 from tests.store.waiting import slept
 
@@ -212,31 +213,22 @@ async def test_a_store_that_is_closed_ends_its_watches(server: Server) -> None:
 
 
 @pytest.mark.long
-async def test_a_member_that_hangs_holds_up_neither_reads_nor_watches_for_long(
-    three_etcds: EtcdCluster,
+async def test_a_frozen_member_fails_one_write_at_most_and_loses_its_watch(
+    three_etcds: EtcdCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with connected(*three_etcds.endpoints, seconds=6.0) as store:
+    monkeypatch.setattr(connection, "TICK_SECONDS", 0.2)
+    hung, other = three_etcds.find_followers()
+    async with connected(hung.endpoint, other.endpoint, seconds=3.0) as store:
         batches: list[WatchBatch] = []
-        await store.watch(b"k", sink=batches.append)
-        await store.put(b"k", b"1")
-        hung = three_etcds.find_followers()[0]
-        hung.pause()
-        try:
-            done = 0
-            async with asyncio.timeout(60):
-                for number in range(20):
-                    await store.range(b"k")
-                    try:
-                        await store.put(b"k", b"%d" % number)
-                        done += 1
-                    except RequestTimeoutError:
-                        continue  # the request went to the member that hangs, and must not be sent again
-            assert done >= 15
-        finally:
-            hung.resume()
-        events = await complete(store, batches)
-        revisions = [event.kv.mod_revision for event in events]
-        assert revisions == sorted(set(revisions))
+        with frozen(other):  # so that the watch goes to the first member
+            await store.watch(b"k", sink=batches.append)
+        with frozen(hung):
+            writer = Writer(store)
+            await writer.until(20)
+            await writer.stop()
+            events = await complete(store, batches)
+        assert len(writer.uncertain | writer.refused) <= 1
+        assert [event.kv.mod_revision for event in events] == list(writer.acknowledged)
 
 
 async def test_the_leader_moves(three_etcds: EtcdCluster) -> None:
@@ -336,3 +328,10 @@ async def test_a_cluster_stops_with_an_error_when_its_etcd_is_replaced(server: S
         server.start()
         with pytest.raises(StoreReplacedError):
             await asyncio.wait_for(cluster.wait(), 60)
+
+
+async def test_a_response_may_be_larger_than_the_flow_control_window(server: Server) -> None:
+    async with connected(server.endpoint.replace("127.0.0.1", "localhost")) as store:
+        values = {b"k%d" % number: bytes([number]) * (connection.STREAM_WINDOW // 2) for number in range(3)}
+        await asyncio.gather(*(store.put(key, value) for key, value in values.items()))
+        assert await store.get(b"k", prefix=True) == values

@@ -72,14 +72,7 @@ def test_messages_with_further_details() -> None:
 
 
 CODES: list[Any] = [
-    pytest.param(
-        "UNAVAILABLE",
-        "failed to connect to all addresses; last error: UNKNOWN: refused",
-        UnreachableError,
-        False,
-        id="not connected",
-    ),
-    pytest.param("UNAVAILABLE", "DNS resolution failed for x", UnreachableError, False, id="no such host"),
+    pytest.param("NOT_PROCESSED", "refused", UnreachableError, False, id="refused"),
     pytest.param("UNAVAILABLE", "Socket closed", ConnectionLostError, True, id="cut while it waited"),
     pytest.param("UNAVAILABLE", "etcdserver: no leader", errors.NoLeaderError, False, id="no leader"),
     pytest.param(

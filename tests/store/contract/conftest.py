@@ -6,7 +6,7 @@ there, and its revisions are relative to the store's revision at its beginning.
 
 import random
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
@@ -24,7 +24,18 @@ from kube.store.kv import prefix_end
 from kube.store.local import LocalStore
 from kube.store.wal.directory import open_store
 from tests.etcd.administrator import Administrator
-from tests.store.servers import DEBIAN, DISTRO, Server, etcd, kube_members, kube_store, share_a_loop
+from tests.etcd.client.stores import connected
+from tests.store.etcd_cluster import EtcdCluster, frozen, lagging
+from tests.store.servers import (
+    DEBIAN,
+    DISTRO,
+    Server,
+    etcd,
+    etcd_members,
+    kube_members,
+    kube_store,
+    share_a_loop,
+)
 
 NUMBERS = count(1)
 
@@ -45,6 +56,10 @@ class Servers:
             for member in members:
                 member.wait()
         return tuple(member.endpoint for member in self._running[name])
+
+    def get_etcd_cluster(self) -> EtcdCluster:
+        self.get("three etcds", lambda directory: etcd_members(DISTRO, directory, 3))
+        return EtcdCluster(self._running["three etcds"])
 
     def close(self) -> None:
         for members in self._running.values():
@@ -138,6 +153,22 @@ def of_etcd(version: str) -> Callable[[Path], list[Server]]:
     return lambda directory: [etcd(version, directory)]
 
 
+def with_impaired_follower(impair: Callable[[Server], AbstractContextManager[None]]) -> Open:
+    @asynccontextmanager
+    async def opened(servers: Servers) -> AsyncIterator[LocalStore | Administrator]:
+        cluster = servers.get_etcd_cluster()
+        config = Etcd3Config(endpoints=cluster.endpoints, prefix=b"/test-%d-" % next(NUMBERS))
+        with impair(cluster.find_followers()[0]):
+            async with connected(config) as store:
+                yield store
+
+    return opened
+
+
+IMPAIRED: dict[str, Open] = {
+    "three etcds, one lagging": with_impaired_follower(lagging),
+    "three etcds, one frozen": with_impaired_follower(frozen),
+}
 IN_PROCESS: dict[str, Open] = {
     "memory": in_process(1),
     "memory, 3 replicas": in_process(3),
@@ -149,6 +180,7 @@ OVER_GRPC: dict[str, Open] = {
     DEBIAN: over_grpc(DEBIAN, of_etcd(DEBIAN)),
     DISTRO: over_grpc(DISTRO, of_etcd(DISTRO)),
     f"{DISTRO} under a prefix": over_grpc(DISTRO, of_etcd(DISTRO), b"/a prefix"),
+    **IMPAIRED,
 }
 STORES = IN_PROCESS | OVER_GRPC
 

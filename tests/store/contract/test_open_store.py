@@ -7,18 +7,20 @@ import pytest_asyncio
 
 from kube import open_store
 from kube.store import LeaseLostError, LockLostError, Put, Txn, WatchCanceledError
-from tests.store.contract.conftest import NUMBERS, of_etcd
+from tests.store.contract.conftest import IMPAIRED, NUMBERS, of_etcd
 from tests.store.servers import DISTRO
 
 
 @pytest_asyncio.fixture(
-    params=["embedded", pytest.param(DISTRO, marks=pytest.mark.long)], loop_scope="session"
+    params=["embedded", *(pytest.param(name, marks=pytest.mark.long) for name in (DISTRO, *IMPAIRED))],
+    loop_scope="session",
 )
 async def store(request, servers):
     url = None
     if request.param == DISTRO:
         url = f"etcd://{servers.get(DISTRO, of_etcd(DISTRO))[0]}/open-{next(NUMBERS)}-"
-    async with open_store(url) as opened:
+    opening = IMPAIRED[request.param](servers) if request.param in IMPAIRED else open_store(url)
+    async with opening as opened:
         yield opened
 
 
@@ -131,3 +133,11 @@ async def test_an_endpoint_without_its_scheme_is_not_taken_for_a_directory(tmp_p
         async with open_store("localhost:2379"):
             pass
     assert not (tmp_path / "localhost:2379").exists()
+
+
+async def test_locks_and_comparisons_see_the_latest_write(store):
+    for _ in range(20):
+        async with store.lock("job") as held:
+            result = await store.txn(Txn((held.guard,)))
+            assert (result.succeeded, result.responses) == (True, ())
+        assert not (await store.txn(Txn((held.guard,)))).succeeded

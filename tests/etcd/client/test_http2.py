@@ -1,0 +1,182 @@
+"""The client's HTTP/2 against the h2 library as its server, in situations that are hard to cause with an etcd."""
+
+import asyncio
+
+import h2.config
+import h2.connection
+import h2.events
+import pytest
+from h2.settings import SettingCodes
+
+from kube.etcd.client.connection import STREAM_WINDOW, GrpcConnection
+from kube.etcd.client.endpoints import Endpoint
+from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
+from kube.etcd.http2.frames import ErrorCode
+from kube.simulation.loop import run
+
+HEADERS = Endpoint("etcd:2379", None).encode_headers("/Service/Method", "")
+OK = [(":status", "200")]
+
+
+def framed(message):
+    return len(message).to_bytes(5) + message
+
+
+class Peer(asyncio.Transport):
+    """The server's end of a connection in memory. h2 raises an error if the client violates the protocol."""
+
+    def __init__(self):
+        self.server = h2.connection.H2Connection(h2.config.H2Configuration(client_side=False))
+        self.server.initiate_connection()
+        self.events = []
+        self.client = GrpcConnection()
+        self.client.connection_made(self)
+        self.client.data_received(self.server.data_to_send())
+
+    def write(self, data):
+        self.events += self.server.receive_data(data)
+
+    def is_closing(self):
+        return False
+
+    def abort(self):
+        self.client.connection_lost(None)
+
+    def find(self, kind):
+        return [each for each in self.events if isinstance(each, kind)]
+
+    async def exchange(self, chunk=1 << 20):
+        data = self.server.data_to_send()
+        for start in range(0, len(data), chunk):
+            self.client.data_received(data[start : start + chunk])
+        for _ in range(3):
+            await asyncio.sleep(0)
+
+    async def call(self, request=b"", seconds=600):
+        task = asyncio.ensure_future(self.client.call(HEADERS, request, seconds))
+        await self.exchange()
+        return task
+
+    def respond(self, stream, message):
+        self.server.send_headers(stream, OK)
+        self.server.send_data(stream, framed(message), pad_length=3)
+        self.server.send_headers(stream, [("grpc-status", "0")], end_stream=True)
+
+
+@pytest.fixture
+async def peer():
+    made = Peer()
+    yield made
+    made.client.close("the test has ended")
+
+
+async def test_a_request_obeys_flow_control_and_its_response_may_arrive_byte_by_byte(peer):
+    peer.server.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 1000})
+    call = await peer.call(bytes(100_000))
+    peer.server.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 80_000})
+    for stream in (None, 1):
+        await peer.exchange()
+        assert not peer.find(h2.events.StreamEnded)
+        peer.server.increment_flow_control_window(50_000, stream)
+    await peer.exchange()
+    assert b"".join(each.data for each in peer.find(h2.events.DataReceived)) == framed(bytes(100_000))
+    peer.respond(1, b"done")
+    await peer.exchange(chunk=1)
+    assert await call == b"done"
+
+
+async def test_an_unread_stream_is_bounded_and_one_read_returns_all_its_messages(peer):
+    call = peer.client.start_call(HEADERS, b"", is_streaming=True)
+    await peer.exchange()
+    peer.server.send_headers(1, OK)
+    count = STREAM_WINDOW // 8192
+    for _ in range(count):
+        peer.server.send_data(1, framed(bytes(8192 - 5)))
+    await peer.exchange()
+    assert peer.server.local_flow_control_window(1) == 0
+    assert len(await peer.client.read(call)) == count
+    await peer.exchange()
+    assert peer.server.local_flow_control_window(1) == STREAM_WINDOW
+
+
+async def test_only_calls_that_the_server_never_began_count_as_not_processed(peer):
+    calls = [await peer.call() for _ in range(4)]
+    peer.server.reset_stream(1, ErrorCode.REFUSED_STREAM)
+    peer.server.reset_stream(3, ErrorCode.INTERNAL_ERROR)
+    peer.server.close_connection(last_stream_id=5)
+    await peer.exchange()
+    assert not peer.client.accepts_calls
+    assert not calls[2].done()
+    peer.abort()
+    errors = await asyncio.gather(*calls, return_exceptions=True)
+    assert [each.status for each in errors] == [NOT_PROCESSED, "UNAVAILABLE", "UNAVAILABLE", NOT_PROCESSED]
+
+
+async def test_a_connection_at_its_limit_of_streams_finishes_them_and_closes(peer):
+    peer.server.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1})
+    call = await peer.call()
+    assert not peer.client.accepts_calls
+    peer.respond(1, b"done")
+    await peer.exchange()
+    assert await call == b"done"
+    assert peer.client.closed.is_set()
+
+
+async def test_a_cancelled_call_is_reset_and_its_late_response_does_no_harm(peer):
+    first, second = await peer.call(), await peer.call()
+    peer.server.send_headers(1, [*OK, ("grpc-status", "0")])
+    first.cancel()
+    await asyncio.gather(first, return_exceptions=True)
+    peer.respond(3, b"second")  # its status refers to the header table's entry from the first response
+    await peer.exchange()
+    assert await second == b"second"
+    assert [each.stream_id for each in peer.find(h2.events.StreamReset)] == [1]
+
+
+@pytest.mark.parametrize(
+    ("trailers", "status", "detail"),
+    [
+        ([("grpc-status", "5"), ("grpc-message", "%C3%A4" * 9000)], "NOT_FOUND", "ä" * 9000),
+        ([], "UNAVAILABLE", "the response has no gRPC status"),
+    ],
+    ids=["in several frames", "missing"],
+)
+async def test_the_status_becomes_an_error(peer, trailers, status, detail):
+    call = await peer.call()
+    peer.server.send_headers(1, OK + trailers, end_stream=True)
+    await peer.exchange()
+    assert (call.exception().status, call.exception().detail) == (status, detail)
+
+
+async def test_a_server_of_another_protocol_is_named_as_the_cause(peer):
+    peer.client.data_received(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+    assert "not valid HTTP/2" in peer.client.close_reason
+
+
+@pytest.mark.parametrize("is_frozen", [False, True])
+def test_a_timeout_retires_the_connection_only_if_it_was_silent(is_frozen):
+    async def main():
+        peer = Peer()
+        call = await peer.call(seconds=5)
+        if not is_frozen:
+            await peer.exchange()
+        with pytest.raises(GrpcError, match="DEADLINE_EXCEEDED"):
+            await call
+        assert peer.client.accepts_calls is not is_frozen
+
+    run(main())
+
+
+def test_a_quiet_stream_lasts_as_long_as_pings_are_answered():
+    async def main():
+        peer = Peer()
+        call = peer.client.start_call(HEADERS, b"", is_streaming=True)
+        for _ in range(60):
+            await asyncio.sleep(1)
+            await peer.exchange()
+        assert not call.is_over
+        assert len(peer.find(h2.events.PingReceived)) <= 6
+        with pytest.raises(GrpcError, match="did not answer a ping"):
+            await asyncio.wait_for(peer.client.read(call), 16)
+
+    run(main())
