@@ -1,5 +1,8 @@
 """etcd's Cluster and Maintenance services over gRPC, by the names that ``LocalStore`` gives them."""
 
+import asyncio
+from contextlib import suppress
+
 from kube.etcd.client.client import CLUSTER, MAINTENANCE
 from kube.etcd.client.convert import Message
 from kube.etcd.client.errors import RequestErrorContext
@@ -92,24 +95,19 @@ class Administrator(Etcd3Store):
         return tuple(sorted(Alarm(each.memberID, AlarmType(each.alarm)) for each in response.alarms))
 
     async def defragment(self) -> None:
-        """Defragments one endpoint after the other, because a member answers no other requests meanwhile."""
-        for endpoint in self._client.endpoints:
-            await self._client.call_endpoint(
-                endpoint, MAINTENANCE + "Defragment", messages.DefragmentRequest()
-            )
+        """Defragments whichever member gets the request."""
+        await self._client.call(MAINTENANCE + "Defragment", messages.DefragmentRequest())
 
     async def move_leader(self, target: int) -> None:
         """Only the leader accepts this request, so it must be among the endpoints."""
         request = messages.MoveLeaderRequest(targetID=target)
-        for endpoint in self._client.endpoints:
-            try:
-                await self._client.call_endpoint(
-                    endpoint, MAINTENANCE + "MoveLeader", request, RequestErrorContext(member=target)
-                )
-            except NotLeaderError:
-                continue
-            return
-        raise NotLeaderError
+        async with asyncio.timeout(30):
+            while True:
+                with suppress(NotLeaderError):
+                    await self._client.call(
+                        MAINTENANCE + "MoveLeader", request, RequestErrorContext(member=target)
+                    )
+                    return
 
 
 def _members(response: Message) -> tuple[MemberInfo, ...]:

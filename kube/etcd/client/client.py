@@ -43,6 +43,7 @@ WATCH: Final = "/etcdserverpb.Watch/Watch"
 LEASE: Final = "/etcdserverpb.Lease/Lease"
 CLUSTER: Final = "/etcdserverpb.Cluster/Member"
 MAINTENANCE: Final = "/etcdserverpb.Maintenance/"
+_LIST_LEASES: Final = LEASE + "Leases"
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 
 log = get_logger(__name__)
@@ -57,6 +58,7 @@ _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "Del
 """The gRPC methods that are linearizable."""
 NO_OP: Final = messages.RequestOp(request_txn=messages.TxnRequest())
 """An operation that changes nothing and needs no permission, but makes etcd send its transaction through Raft."""
+_BARRIER: Final = messages.TxnRequest(success=[NO_OP])
 
 
 class EtcdClient:
@@ -103,9 +105,11 @@ class EtcdClient:
         while True:
             try:
                 endpoint = await self.endpoints.next_endpoint(deadline - clock.monotonic())
-                left = deadline - clock.monotonic()
+                left = max(deadline - clock.monotonic(), 0.001)
                 share = left if is_write else min(left, self.per_endpoint_timeout())
-                response = await self.call_endpoint(endpoint, path, request, asked, seconds=max(share, 0.001))
+                if path == _LIST_LEASES:  # a member answers from its own state, so it must catch up first
+                    await self.call_endpoint(endpoint, KV + "Txn", _BARRIER, seconds=share)
+                response = await self.call_endpoint(endpoint, path, request, asked, seconds=share)
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))
                 if not self.is_retryable(error, is_write=is_write) or clock.monotonic() + pause >= deadline:
@@ -288,7 +292,7 @@ class EtcdClient:
                 return await self.count_keys(self._probe_key)
             except PermissionDeniedError:
                 self._probe_key = b""
-        return await self.call(KV + "Txn", messages.TxnRequest(success=[NO_OP]))
+        return await self.call(KV + "Txn", _BARRIER)
 
     async def count_keys(self, key: bytes, range_end: bytes = b"", *, serializable: bool = False) -> Any:
         """Returns etcd's RangeResponse. The keys must include the prefix."""

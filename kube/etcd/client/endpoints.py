@@ -3,7 +3,7 @@
 import asyncio
 import socket
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Final
 
 from kube.base.backoff import Backoff
@@ -124,9 +124,6 @@ class EndpointPool:
 
     def __len__(self) -> int:
         return len(self._all)
-
-    def __iter__(self) -> Iterator[Endpoint]:
-        return iter(tuple(self._all))
 
     @property
     def is_closed(self) -> bool:

@@ -112,7 +112,8 @@ class Etcd3Store(StoreClient):
         txn = coerce_txn(txn, {})
         if self.config.prefix:
             check_txn(txn, sys.maxsize)  # check the keys before the prefix is added
-        request = self._convert.to_txn_request(txn)
+        is_write = has_writes(txn)
+        request = self._convert.to_txn_request(_nest_historical_reads(txn) if is_write else txn)
         puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
         asked = RequestErrorContext(
             key=_first_duplicate_key(puts),
@@ -123,10 +124,10 @@ class Etcd3Store(StoreClient):
         only_compares = not (txn.success or txn.failure)
         if only_compares:  # a member would answer it from its own state, which may lag
             request.success.append(NO_OP)
-        response = await self._client.call(KV + "Txn", request, asked, is_write=has_writes(txn))
+        response = await self._client.call(KV + "Txn", request, asked, is_write=is_write)
         if only_compares:
             response.ClearField("responses")
-        return self._convert.to_txn_result(response)
+        return _unnest_reads(txn, self._convert.to_txn_result(response))
 
     async def optimistic_put(
         self,
@@ -308,6 +309,25 @@ def _to_optimistic_result(result: TxnResult) -> OptimisticResult:
     found = result.responses[0]
     assert isinstance(found, RangeResult)
     return OptimisticResult(False, result.revision, found.kvs[0] if found.kvs else None)
+
+
+def _nest_historical_reads(txn: Txn) -> Txn:
+    """Only the member that gets a transaction checks its top-level reads. If it refuses a revision, the others
+    still write, and etcd's members differ from then on (etcd issue 18667). All members check nested reads.
+    """
+    success, failure = (
+        tuple(Txn((), (op,)) if isinstance(op, Range) and op.revision else op for op in ops)
+        for ops in (txn.success, txn.failure)
+    )
+    return Txn(txn.compares, success, failure)
+
+
+def _unnest_reads(txn: Txn, result: TxnResult) -> TxnResult:
+    responses = tuple(
+        each.responses[0] if isinstance(op, Range) and isinstance(each, TxnResult) else each
+        for op, each in zip(txn.success if result.succeeded else txn.failure, result.responses, strict=True)
+    )
+    return TxnResult(result.succeeded, result.revision, responses)
 
 
 def _flatten_ops(txn: Txn) -> Iterator[Op]:

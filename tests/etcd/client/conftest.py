@@ -6,11 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.store.etcd_cluster import three_etcds  # noqa: F401  # a fixture
-from tests.store.servers import DISTRO, Server, etcd, share_a_loop
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    share_a_loop(items, Path(__file__).parent)
+from tests.store.servers import DISTRO, Server, etcd
 
 
 @pytest.fixture

@@ -359,3 +359,10 @@ async def test_a_request_has_a_largest_size(world: World) -> None:
         await store.put(world(b"k"), b"x" * (8 * 1024 * 1024))
     assert await store.current_revision() == start
     assert len((await store.range(world(b"fits"))).kvs[0].value) == len(half)
+
+
+async def test_a_txn_that_writes_can_read_an_earlier_revision(world: World) -> None:
+    key = world(b"a")
+    first = await world.store.put(key, b"1")
+    result = await world.store.txn(Txn((), (Put(key, b"2"), Range(key, revision=first.revision))))
+    assert [each.value for each in result.responses[1].kvs] == [b"1"]
