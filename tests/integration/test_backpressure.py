@@ -24,6 +24,7 @@ from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http import limiter, transport
 from kube.simulation.loop import run
 from kube.store.apply import StateMachine
+from kube.store.local import LocalStore
 from kube.store.member import Member
 from tests.apiserver.wire import served
 from tests.base.concurrency.test_checkpoints import iterations
@@ -51,6 +52,23 @@ def test_most_pods_have_started_when_the_last_write_is_accepted(build, count):
             running = await cluster.client.list("pods", field_selector="status.phase=Running")
             last = max(map(version, created))
             assert sum(version(each) < last for each in running) > count / 3
+
+    run(main())
+
+
+@pytest.mark.long
+def test_pods_start_as_fast_as_they_are_accepted_on_a_slow_store(monkeypatch):
+    put = LocalStore.optimistic_put
+
+    async def put_slowly(*arguments, **options):
+        await asyncio.sleep(0.01)
+        return await put(*arguments, **options)
+
+    async def main() -> None:
+        async with new_cluster(10) as cluster:
+            monkeypatch.setattr(LocalStore, "optimistic_put", put_slowly)
+            await asyncio.gather(*(cluster.client.create(pod(n)) for n in range(1000)))
+            assert len(await cluster.client.list("pods", field_selector="status.phase=Running")) > 300
 
     run(main())
 

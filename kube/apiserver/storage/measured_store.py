@@ -1,10 +1,13 @@
-"""Upstream's metrics for store requests (k8s.io/apiserver/pkg/storage/etcd3/metrics)."""
+"""Upstream's metrics for store requests (k8s.io/apiserver/pkg/storage/etcd3/metrics). Pending writes are also
+reported to backpressure.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 
 from kube.base.clock import Clock, get_time_function_for_metrics
+from kube.base.concurrency.backpressure import PendingWrites
 from kube.base.metrics import Counter, Histogram, MetricFamily, Metrics, Reading
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
@@ -73,6 +76,7 @@ class _MeasuredStore:
         """Maps each operation to the ``observe`` method of its latency histogram."""
         self._errors = errors
         self._resource = resource
+        self._pending = PendingWrites(resource[1])
         self.current_revision = store.current_revision
         self.watch = store.watch
 
@@ -89,10 +93,13 @@ class _MeasuredStore:
     ) -> Awaitable[OptimisticResult]:
         self._wrote(len(value))
         request = self._store.optimistic_put(key, value, mod_revision, lease, note=note)
-        return self._time_request("update" if mod_revision else "create", request)
+        return self._time_request(
+            "update" if mod_revision else "create", self._pending.track(request, len(value))
+        )
 
     def optimistic_delete(self, key: bytes, mod_revision: int) -> Awaitable[OptimisticResult]:
-        return self._time_request("delete", self._store.optimistic_delete(key, mod_revision))
+        request = self._store.optimistic_delete(key, mod_revision)
+        return self._time_request("delete", self._pending.track(request, 0))
 
     async def _time_request(self, operation: str, request: Awaitable[T]) -> T:
         began = self._stopwatch()

@@ -6,7 +6,7 @@ Each actor system has its own throttles, so a cluster is not held back by anothe
 import math
 from collections.abc import Awaitable, Hashable, Iterable
 from contextvars import ContextVar
-from typing import Final
+from typing import Final, TypeVar
 from weakref import WeakValueDictionary
 
 from kube.base.concurrency.checkpoints import (
@@ -14,8 +14,11 @@ from kube.base.concurrency.checkpoints import (
     QUEUE,
     Queue,
     Throttle,
+    WriteCounter,
     get_checkpoint_scheduler,
 )
+
+T = TypeVar("T")
 
 POD_CREATIONS: Final = "controllers' pod creations"
 POD_SYNCS: Final = "kubelets' pod syncs"
@@ -27,12 +30,16 @@ _WORKLOADS: Final = frozenset(
 _HEARTBEAT_RESOURCES: Final = frozenset({("leases", ""), ("nodes", "status")})
 _REQUEST_COST_MICROSECONDS: Final = 125
 _POD_SYNC_COST_MICROSECONDS: Final = 250
+MAX_PENDING_WRITES: Final = 256
+MAX_PENDING_BYTES: Final = 8 << 20
+"""A resource is throttled while its writes that wait for the store exceed either limit."""
 
 
 class Backpressure:
     """The throttles of one cluster."""
 
     def __init__(self) -> None:
+        self.writes = WriteCounter()
         self._throttles: WeakValueDictionary[str, Throttle] = WeakValueDictionary()
         """The references are weak, because a request can name any resource."""
         self._last_used: Throttle | None = None
@@ -42,7 +49,7 @@ class Backpressure:
 
     def get_throttle(self, name: str) -> Throttle:
         name = "pods" if name in _WORKLOADS else name
-        return self._throttles.get(name) or self._throttles.setdefault(name, Throttle())
+        return self._throttles.get(name) or self._throttles.setdefault(name, Throttle(self.writes))
 
     async def admit_request(
         self, client: Hashable, resource: str, subresource: str, *, is_write: bool, max_wait: float = math.inf
@@ -99,6 +106,32 @@ class Backlog:
         else:
             while self._throttles:
                 self._throttles.popitem()[1].backlogs.pop(self, None)
+
+
+class PendingWrites:
+    """The writes of one resource that wait for the store."""
+
+    def __init__(self, resource: str) -> None:
+        self._backlog = Backlog((resource, POD_CREATIONS) if resource == "pods" else (resource,))
+        self._count = 0
+        self._bytes = 0
+
+    async def track(self, write: Awaitable[T], size: int) -> T:
+        backpressure = BACKPRESSURE.get()
+        if backpressure is None:
+            return await write
+        backpressure.writes.started += 1
+        self._add(1, size)
+        try:
+            return await write
+        finally:
+            backpressure.writes.finished += 1
+            self._add(-1, -size)
+
+    def _add(self, count: int, size: int) -> None:
+        self._count += count
+        self._bytes += size
+        self._backlog.report(self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES)
 
 
 class _WaitingWork:

@@ -42,6 +42,9 @@ MAX_PAUSE_ITERATIONS: Final = 32
 """A throttle admits one unit of work whenever either limit is reached, so nothing starves, and an idle loop is used."""
 MIN_PAUSE_ITERATIONS: Final = 4
 """It pauses at least this long, because one write can cause more work than fits into an iteration."""
+MAX_STORE_PAUSE_SECONDS: Final = 0.25
+"""A pause also waits for the store's pending writes, up to this long. A loop that waits for them only seems idle."""
+_STORE_POLL_SECONDS: Final = 0.001
 STUCK_AFTER_PAUSES: Final = 8
 """A backlog that makes no progress during so many pauses is stuck, and throttles nothing."""
 _LONGER_SLICES: Final[Mapping[Queue, int]] = {
@@ -101,12 +104,33 @@ class _Waiter(Struct, eq=False, gc=False):
     """The time at which the task continues without a time slice."""
 
 
+class WriteCounter(Struct):
+    """Counts the writes that a cluster has sent to its store."""
+
+    started: int = 0
+    finished: int = 0
+
+
 class Throttle:
     """Admits one unit of work per pause while it has backlogs."""
 
-    __slots__ = ("__weakref__", "backlogs", "is_paused", "paused_at", "paused_iterations", "pauses")
+    __slots__ = (
+        "__weakref__",
+        "_awaited_writes",
+        "_writes",
+        "backlogs",
+        "is_paused",
+        "paused_at",
+        "paused_iterations",
+        "pauses",
+        "waits_for_store",
+    )
 
-    def __init__(self) -> None:
+    def __init__(self, writes: WriteCounter) -> None:
+        self._writes = writes
+        self._awaited_writes = 0
+        self.waits_for_store = False
+        """Whether only the store keeps the pause from ending."""
         self.backlogs: dict[Hashable, int] = {}
         """For each backlog, the value of ``pauses`` when it last made progress."""
         self.pauses = 0
@@ -118,6 +142,7 @@ class Throttle:
         self.is_paused = True
         self.paused_at = now
         self.paused_iterations = 0
+        self._awaited_writes = self._writes.started
         self.pauses += 1
         for backlog, progress in tuple(self.backlogs.items()):
             if self.pauses - progress > STUCK_AFTER_PAUSES:
@@ -126,7 +151,12 @@ class Throttle:
     def count_iteration(self, now: float) -> None:
         self.paused_iterations += 1
         limit = MIN_PAUSE_ITERATIONS if now - self.paused_at >= MAX_PAUSE_SECONDS else MAX_PAUSE_ITERATIONS
-        self.is_paused = bool(self.backlogs) and self.paused_iterations < limit
+        self.waits_for_store = (
+            self.paused_iterations >= limit
+            and self._writes.finished < self._awaited_writes
+            and now - self.paused_at < MAX_STORE_PAUSE_SECONDS
+        )
+        self.is_paused = bool(self.backlogs) and (self.paused_iterations < limit or self.waits_for_store)
 
 
 class _EventLoopTimeSlice:
@@ -153,8 +183,8 @@ class _EventLoopTimeSlice:
         long.
         """
 
-    def renew(self, now: float) -> None:
-        """Starts a new time slice and wakes waiting tasks."""
+    def renew(self, now: float) -> bool:
+        """Starts a new time slice and wakes waiting tasks. Returns whether any of them may use it."""
         # Wake more tasks than will probably fit into the slice. The extra ones keep their place.
         self._wake(self.entered + self.entered // 4 + _SHORT_QUEUE_LENGTH)
         if now >= self.next_deadline:
@@ -162,6 +192,7 @@ class _EventLoopTimeSlice:
         self.entered = 0
         self.spent = 0
         self.holder = None
+        return self.is_contended
 
     def _wake(self, count: int) -> None:
         flows = list(islice(self._iter_runnable_flows(), count))
@@ -202,6 +233,8 @@ class CheckpointScheduler:
         """The current time slice of each kind of work, such as "requests"."""
         self._paused: list[Throttle] = []
         self._is_renewing = False
+        """Whether the time slices are renewed in the next iteration."""
+        self._poll: asyncio.TimerHandle | None = None
         self._context = Context()
 
     def may_continue_without_yielding(
@@ -210,6 +243,8 @@ class CheckpointScheduler:
         """Returns whether the caller may continue in the current time slice. If not, it must yield to the
         event loop before trying again.
         """
+        if not self._is_renewing:
+            self._renew_soon()
         found = self._slices.get(queue) or self._add_time_slice(queue)
         if (
             found.waiting
@@ -257,10 +292,14 @@ class CheckpointScheduler:
             if not waiting:
                 del found.waiting[flow]
 
+    def _renew_soon(self) -> None:
+        if self._poll is not None:
+            self._poll.cancel()
+            self._poll = None
+        self._is_renewing = True
+        self._loop.call_soon(self._renew_time_slices, context=self._context)
+
     def _add_time_slice(self, queue: Queue) -> _EventLoopTimeSlice:
-        if not self._is_renewing:
-            self._is_renewing = True
-            self._loop.call_soon(self._renew_time_slices, context=self._context)
         found = self._slices[queue] = _EventLoopTimeSlice(_LONGER_SLICES.get(queue, SLICE))
         return found
 
@@ -289,9 +328,14 @@ class CheckpointScheduler:
         self._is_renewing = bool(self._slices or self._paused)
         if not self._is_renewing:
             return
+        has_woken = False
         for found in self._slices.values():
-            found.renew(self.stopwatch())
-        self._loop.call_soon(self._renew_time_slices, context=self._context)
+            has_woken |= found.renew(self.stopwatch())
+        if has_woken or not all(throttle.waits_for_store for throttle in self._paused):
+            self._renew_soon()
+        else:  # spinning would take the processor from the store
+            self._is_renewing = False
+            self._poll = self._loop.call_later(_STORE_POLL_SECONDS, self._renew_soon, context=self._context)
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, CheckpointScheduler]] = WeakValueDictionary()

@@ -4,8 +4,19 @@ import asyncio
 
 import pytest
 
-from kube.base.concurrency.backpressure import Backlog, Backpressure
-from kube.base.concurrency.checkpoints import MAX_PAUSE_ITERATIONS, STUCK_AFTER_PAUSES
+from kube.base.concurrency.backpressure import (
+    BACKPRESSURE,
+    MAX_PENDING_BYTES,
+    MAX_PENDING_WRITES,
+    Backlog,
+    Backpressure,
+    PendingWrites,
+)
+from kube.base.concurrency.checkpoints import (
+    MAX_PAUSE_ITERATIONS,
+    MAX_STORE_PAUSE_SECONDS,
+    STUCK_AFTER_PAUSES,
+)
 from kube.simulation.loop import run
 from tests.base.concurrency.test_checkpoints import iterations
 
@@ -85,3 +96,34 @@ def test_throttled_writes_begin_at_their_own_deadlines_wherever_they_wait(trial)
 
 def test_without_a_backlog_the_writes_of_64_clients_share_an_iteration(trial):
     assert len(trial.run(*(trial.write(str(client)) for client in range(64)))) == 1
+
+
+@pytest.mark.parametrize(("size", "limit"), [(0, MAX_PENDING_WRITES), (MAX_PENDING_BYTES // 4, 4)])
+def test_writes_that_wait_for_the_store_throttle_only_their_resource(trial, size, limit):
+    pending = PendingWrites("pods")
+
+    async def write():
+        await trial.write()
+        await pending.track(asyncio.sleep(0.1), size)
+
+    async def main():
+        BACKPRESSURE.set(trial.backpressure)
+        writes = asyncio.gather(*(write() for _ in range(2 * limit)))
+        await asyncio.sleep(0.05)  # virtual time passes only if the loop does not spin
+        await asyncio.gather(*trial.flood(200, "secrets"))
+        assert limit <= trial.done.count("a pods") <= limit + 2
+        await asyncio.wait_for(writes, 0.2)
+
+    run(main())
+
+
+def test_a_write_that_hangs_in_the_store_prolongs_a_pause_only_up_to_a_limit(trial):
+    async def main():
+        trial.backpressure.writes.started += 1
+        Backlog(["pods"], trial.backpressure).report(True)
+        loop = asyncio.get_running_loop()
+        began = loop.time()
+        await asyncio.wait_for(asyncio.gather(*trial.flood(2)), 10)
+        return loop.time() - began
+
+    assert run(main()) == pytest.approx(MAX_STORE_PAUSE_SECONDS, abs=0.01)
