@@ -8,7 +8,7 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.apiserver.comparison import Measured, load
-from benchmarks.apiserver.servers import Kubernetes, add_kubernetes_options
+from benchmarks.apiserver.servers import Kubernetes, add_kubernetes_options, find_etcd, start_etcd
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import Parser, Report
 from kube.bench.processes import megabytes, processor_seconds
@@ -42,6 +42,11 @@ SIDES = ("kube-actors", "Kubernetes")
 def add_options(parser: Parser) -> None:
     add_kubernetes_options(parser)
     parser.add_argument("--alone", action="store_true", help="measure only kube-actors")
+    parser.add_argument(
+        "--on-etcd",
+        action="store_true",
+        help="give `kube up` the same kind of etcd as Kubernetes, and count its time and memory on both sides",
+    )
     parser.option("--rounds", 5, "how many times each side is started and measured")
     parser.option("--rows", list(PHASES), "what to measure", choices=PHASES, metavar="ROW")
     parser.option("--watchers", 1000, "number of watchers")
@@ -67,11 +72,14 @@ def add_options(parser: Parser) -> None:
     )
 
 
-def turn(cluster: Programs, kubernetes: Kubernetes | None, options: Namespace) -> Iterator[Measured]:
-    """Start one side and put it under load. With ``kubernetes=None``, that side is `kube up`."""
+def turn(
+    cluster: Programs, kubernetes: Kubernetes | None, etcd: Path | None, options: Namespace
+) -> Iterator[Measured]:
+    """Start one side and put it under load. With ``kubernetes=None``, that side is `kube up`, on ``etcd`` if given."""
     began = time.perf_counter()
     if kubernetes is None:
-        kube_up(cluster, "--nodes=0", profile=options.profile)
+        store = [] if etcd is None else [f"--store=etcd://{start_etcd(cluster, etcd)}"]
+        kube_up(cluster, "--nodes=0", *store, profile=options.profile)
     else:
         kubernetes.api_server(cluster)
     used = processor_seconds(cluster.pids) if cluster.pids else None
@@ -140,6 +148,10 @@ def run(report: Report, options: Namespace) -> None:
         kubernetes = Kubernetes.find(options.kubernetes, options.etcd)
         report.result.packages |= kubernetes.versions()
         sides.append((1, kubernetes))
+    etcd = None
+    if options.on_etcd:
+        etcd = find_etcd(options.etcd) if options.alone else kubernetes.etcd
+        report.note("kube-actors ran on etcd instead of its own store.")
     if "informer" in options.rows and options.informer is None:
         report.note("The row of the informer was left out, because it needs --informer.")
     with programs() as cluster:
@@ -150,7 +162,7 @@ def run(report: Report, options: Namespace) -> None:
             where, works = f"round {number + 1} of {options.rounds}, {SIDES[side]}", []
             report.progress(where)
             with programs() as cluster:
-                for measured in turn(cluster, peer, options):
+                for measured in turn(cluster, peer, etcd, options):
                     works.append(measured)
                     record(report, side, measured)
                     report.progress(f"{where}: {measured.work}: {with_unit(measured.value, measured.unit)}")

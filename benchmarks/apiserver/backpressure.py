@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from benchmarks.apiserver.stores import kube_up_on_store, new_store
 from benchmarks.cluster.scaling_workloads import Manifest, crd, manifest, pod, workload
 from benchmarks.harness import BenchmarkError, Report
 from benchmarks.loops import run_as_kube_up
@@ -17,7 +18,6 @@ from kube import ApiError, Client, Cluster
 from kube.bench.http.connection import TIMEOUT
 from kube.bench.processes import megabytes
 from kube.bench.reporting.results import Row, percentile
-from kube.bench.servers import kube_up_with_nodes, programs
 
 TRANSPORTS = ("https", "embedded")
 WINDOWS = (16, 128)
@@ -69,15 +69,15 @@ class Clients:
 
 
 @asynccontextmanager
-async def start_cluster(transport: str, nodes: int) -> AsyncIterator[Clients]:
+async def start_cluster(transport: str, nodes: int, options: Namespace) -> AsyncIterator[Clients]:
     async with AsyncExitStack() as stack:
         if transport == "embedded":
-            cluster = await stack.enter_async_context(Cluster(nodes=nodes, listen=("127.0.0.1", 0)))
+            store = stack.enter_context(new_store(options))
+            cluster = await stack.enter_async_context(Cluster(nodes=nodes, listen=("127.0.0.1", 0), **store))
             bystander = await stack.enter_async_context(Client.from_kubeconfig(cluster.kubeconfig()))
             yield Clients([cluster.client], bystander, os.getpid())
         else:
-            started = stack.enter_context(programs())
-            kube_up_with_nodes(started, nodes)
+            started = stack.enter_context(kube_up_on_store(options, nodes))
             bystander, *writers = [
                 await stack.enter_async_context(Client.from_kubeconfig(started.folder / "written"))
                 for _ in range(1 + WRITING_CLIENTS)
@@ -188,8 +188,11 @@ class Trial:
         ]
 
 
-async def run_trial(transport: str, load: Load, writes: int, window: int, rate: float) -> Trial:
-    async with start_cluster(transport, nodes=max(2, writes // 100 if load.kind == "Pod" else 0)) as clients:
+async def run_trial(
+    transport: str, load: Load, writes: int, window: int, rate: float, *, options: Namespace
+) -> Trial:
+    nodes = max(2, writes // 100 if load.kind == "Pod" else 0)
+    async with start_cluster(transport, nodes, options) as clients:
         trial = Trial(clients, load, writes)
         try:
             await trial.run(window, rate)
@@ -204,9 +207,12 @@ def measure(report: Report, name: str, transport: str, options: Namespace) -> No
     title = f"{name}, {transport}"
     report.progress(f"{title}: without overload")
     best = max(
-        run_as_kube_up(run_trial(transport, load, writes, window, float("inf"))).rate for window in WINDOWS
+        run_as_kube_up(run_trial(transport, load, writes, window, float("inf"), options=options)).rate
+        for window in WINDOWS
     )
     report.progress(f"{title}: at {options.write_times * best:,.0f} writes per second")
-    trial = run_as_kube_up(run_trial(transport, load, writes, writes, options.write_times * best))
+    trial = run_as_kube_up(
+        run_trial(transport, load, writes, writes, options.write_times * best, options=options)
+    )
     for row in trial.build_rows(best):
         report.row(f"{title}: {row.name}", row.unit, better=row.better, chart=row.name).samples += row.samples

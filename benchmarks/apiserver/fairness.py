@@ -2,9 +2,12 @@
 
 import asyncio
 import time
+from argparse import Namespace
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from typing import Any
 
+from benchmarks.apiserver.stores import new_store
 from benchmarks.harness import Report
 from kube import Cluster, Informer
 
@@ -95,15 +98,16 @@ NEIGHBOURS = {
 }
 
 
-async def run_trial(neighbour: str, size: int) -> Writers:
-    async with Cluster(nodes=size // 100 + 1) as cluster:
+async def run_trial(neighbour: str, size: int, **store: Any) -> Writers:
+    async with Cluster(nodes=size // 100 + 1, **store) as cluster:
         writers = Writers(cluster)
         await NEIGHBOURS[neighbour](writers, size)
     return writers
 
 
-def measure(report: Report, size: int) -> None:
+def measure(report: Report, size: int, options: Namespace) -> None:
     for neighbour in NEIGHBOURS:
-        writers = asyncio.run(run_trial(neighbour, size))
+        with new_store(options) as store:
+            writers = asyncio.run(run_trial(neighbour, size, **store))
         report.row(f"Secrets beside {neighbour}", "1/s", better="more").samples.append(writers.rate)
         report.row(f"{neighbour} beside Secrets, cpu", "s").samples.append(writers.seconds)

@@ -10,6 +10,7 @@ from itertools import count, islice, pairwise
 
 from benchmarks.apiserver import backpressure, fairness
 from benchmarks.apiserver.recording import Watcher, Watchers
+from benchmarks.apiserver.stores import add_store_options, kube_up_on_store
 from benchmarks.apiserver.target import Target
 from benchmarks.cluster.limit import readiness
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
@@ -17,7 +18,7 @@ from kube.bench.http.connection import MERGE_PATCH, Connection, Endpoint
 from kube.bench.http.load import Caller, Generator
 from kube.bench.processes import megabytes, require_linux
 from kube.bench.reporting.results import percentile
-from kube.bench.servers import kube_up_with_nodes, permit_user, programs
+from kube.bench.servers import permit_user
 
 DESCRIPTION = (
     "In the rows from pods to 900kb, an administrator writes with the project's client. A write is finished when a "
@@ -43,6 +44,7 @@ UNREAD, LARGE = 40, 200_000
 def add_options(parser: Parser) -> None:
     rows = (*backpressure.LOADS, "fairness", *LOADS, "watcher")
     parser.option("--rows", list(rows), "what to measure", choices=rows, metavar="ROW")
+    add_store_options(parser)
     transports = backpressure.TRANSPORTS
     parser.option("--transports", list(transports), "how the administrator writes", choices=transports)
     parser.option("--runs", 1, "number of runs of each of the administrator's loads")
@@ -190,7 +192,7 @@ def run(report: Report, options: Namespace) -> None:
     for row in options.rows:
         if row == "fairness":
             for _ in report.runs(options.runs, row):
-                fairness.measure(report, max(1, round(fairness.PODS * options.scale)))
+                fairness.measure(report, max(1, round(fairness.PODS * options.scale)), options)
             continue
         if row in backpressure.LOADS:
             for transport in options.transports:
@@ -198,8 +200,7 @@ def run(report: Report, options: Namespace) -> None:
                     backpressure.measure(report, row, transport, options)
             continue
         report.progress(f"{row}: starting")
-        with programs() as cluster:
-            kube_up_with_nodes(cluster, NODES)
+        with kube_up_on_store(options, NODES) as cluster:
             permit_user(cluster)
             target = Target(cluster.user, "bench", cluster.pids)
             target.create_namespace()
