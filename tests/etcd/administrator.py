@@ -1,7 +1,8 @@
 """etcd's Cluster and Maintenance services over gRPC, by the names that ``LocalStore`` gives them."""
 
-import asyncio
-from contextlib import suppress
+from contextlib import aclosing, suppress
+
+from msgspec.structs import replace
 
 from kube.etcd.client.client import CLUSTER, MAINTENANCE
 from kube.etcd.client.convert import Message
@@ -101,13 +102,16 @@ class Administrator(Etcd3Store):
     async def move_leader(self, target: int) -> None:
         """Only the leader accepts this request, so it must be among the endpoints."""
         request = messages.MoveLeaderRequest(targetID=target)
-        async with asyncio.timeout(30):
-            while True:
+        for address in self.config.endpoints:
+            async with aclosing(
+                Administrator(replace(self.config, endpoints=(address,)), self._client.clock)
+            ) as member:
                 with suppress(NotLeaderError):
-                    await self._client.call(
-                        MAINTENANCE + "MoveLeader", request, RequestErrorContext(member=target)
+                    await member._client.call(
+                        MAINTENANCE + "MoveLeader", request, RequestErrorContext(member=target), is_write=True
                     )
                     return
+        raise NotLeaderError
 
 
 def _members(response: Message) -> tuple[MemberInfo, ...]:

@@ -115,23 +115,29 @@ class PendingWrites:
         self._backlog = Backlog((resource, POD_CREATIONS) if resource == "pods" else (resource,))
         self._count = 0
         self._bytes = 0
+        self._is_backlogged = False
 
     async def track(self, write: Awaitable[T], size: int) -> T:
         backpressure = BACKPRESSURE.get()
         if backpressure is None:
             return await write
         backpressure.writes.started += 1
-        self._add(1, size)
+        self._count += 1
+        self._bytes += size
+        if self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES:
+            self._report()
         try:
             return await write
         finally:
             backpressure.writes.finished += 1
-            self._add(-1, -size)
+            self._count -= 1
+            self._bytes -= size
+            if self._is_backlogged:
+                self._report()
 
-    def _add(self, count: int, size: int) -> None:
-        self._count += count
-        self._bytes += size
-        self._backlog.report(self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES)
+    def _report(self) -> None:
+        self._is_backlogged = self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES
+        self._backlog.report(self._is_backlogged)
 
 
 class _WaitingWork:

@@ -1,7 +1,7 @@
 """One HTTP/2 connection (RFC 9113) that carries gRPC calls, each with a single request.
 
 grpcio is not used, because it hands over at most one message of a stream in each loop iteration. On a busy loop,
-the watch then falls ever further behind the writes. Its calls also cost several times as much.
+the watch then falls ever further behind the writes. Its calls also cost two to four times as much.
 """
 
 import asyncio

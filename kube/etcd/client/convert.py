@@ -72,6 +72,10 @@ class EtcdMessageConverter:
     # ---- requests
 
     def to_range_request(self, request: Range, *, serializable: bool = False) -> Message:
+        if not serializable and request == Range(
+            request.key
+        ):  # most reads are this simple, and each field takes time
+            return messages.RangeRequest(key=self.add_prefix_to_key(request.key))
         return messages.RangeRequest(
             key=self.add_prefix_to_key(request.key),
             range_end=self.add_prefix_to_range_end(request.range_end),

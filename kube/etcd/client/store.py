@@ -112,13 +112,16 @@ class Etcd3Store(StoreClient):
         txn = coerce_txn(txn, {})
         if self.config.prefix:
             check_txn(txn, sys.maxsize)  # check the keys before the prefix is added
-        is_write = has_writes(txn)
-        request = self._convert.to_txn_request(_nest_historical_reads(txn) if is_write else txn)
-        puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
+        ops = list(_flatten_ops(txn))
+        puts = [op for op in ops if isinstance(op, Put)]
+        revisions = [op.revision for op in ops if isinstance(op, Range) and op.revision]
+        is_write = bool(puts) or has_writes(txn)
+        must_nest = is_write and bool(revisions)
+        request = self._convert.to_txn_request(_nest_historical_reads(txn) if must_nest else txn)
         asked = RequestErrorContext(
             key=_first_duplicate_key(puts),
             lease=next((put.lease for put in puts if put.lease), 0),
-            revision=max((op.revision for op in _flatten_ops(txn) if isinstance(op, Range)), default=0),
+            revision=max(revisions, default=0),
             size=request_size(txn),
         )
         only_compares = not (txn.success or txn.failure)
@@ -127,7 +130,8 @@ class Etcd3Store(StoreClient):
         response = await self._client.call(KV + "Txn", request, asked, is_write=is_write)
         if only_compares:
             response.ClearField("responses")
-        return _unnest_reads(txn, self._convert.to_txn_result(response))
+        result = self._convert.to_txn_result(response)
+        return _unnest_reads(txn, result) if must_nest else result
 
     async def optimistic_put(
         self,
