@@ -33,6 +33,8 @@ _POD_SYNC_COST_MICROSECONDS: Final = 250
 MAX_PENDING_WRITES: Final = 256
 MAX_PENDING_BYTES: Final = 8 << 20
 """A resource is throttled while its writes that wait for the store exceed either limit."""
+MAX_PENDING_COSTLY_WRITES: Final = 32
+"""The limit for objects that a controller handles a few at a time. Its backlog shows only after they are stored."""
 
 
 class Backpressure:
@@ -113,6 +115,8 @@ class PendingWrites:
 
     def __init__(self, resource: str) -> None:
         self._backlog = Backlog((resource, POD_CREATIONS) if resource == "pods" else (resource,))
+        is_costly = resource in _WORKLOADS or resource == "customresourcedefinitions"
+        self._max_count = MAX_PENDING_COSTLY_WRITES if is_costly else MAX_PENDING_WRITES
         self._count = 0
         self._bytes = 0
         self._is_backlogged = False
@@ -124,7 +128,7 @@ class PendingWrites:
         backpressure.writes.started += 1
         self._count += 1
         self._bytes += size
-        if self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES:
+        if self._count > self._max_count or self._bytes > MAX_PENDING_BYTES:
             self._report()
         try:
             return await write
@@ -136,7 +140,7 @@ class PendingWrites:
                 self._report()
 
     def _report(self) -> None:
-        self._is_backlogged = self._count > MAX_PENDING_WRITES or self._bytes > MAX_PENDING_BYTES
+        self._is_backlogged = self._count > self._max_count or self._bytes > MAX_PENDING_BYTES
         self._backlog.report(self._is_backlogged)
 
 

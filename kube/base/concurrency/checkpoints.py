@@ -44,6 +44,8 @@ MIN_PAUSE_ITERATIONS: Final = 4
 """It pauses at least this long, because one write can cause more work than fits into an iteration."""
 MAX_STORE_PAUSE_SECONDS: Final = 0.25
 """A pause also waits for the store's pending writes, up to this long. A loop that waits for them only seems idle."""
+PAUSE_ROUND_TRIPS: Final = 4
+"""If the loop had to wait, the pause lasts this many times as long, because one write causes a chain of others."""
 _STORE_POLL_SECONDS: Final = 0.001
 STUCK_AFTER_PAUSES: Final = 8
 """A backlog that makes no progress during so many pauses is stuck, and throttles nothing."""
@@ -117,6 +119,7 @@ class Throttle:
     __slots__ = (
         "__weakref__",
         "_awaited_writes",
+        "_round_trip",
         "_writes",
         "backlogs",
         "is_paused",
@@ -129,6 +132,7 @@ class Throttle:
     def __init__(self, writes: WriteCounter) -> None:
         self._writes = writes
         self._awaited_writes = 0
+        self._round_trip = 0.0
         self.waits_for_store = False
         """Whether only the store keeps the pause from ending."""
         self.backlogs: dict[Hashable, int] = {}
@@ -143,6 +147,7 @@ class Throttle:
         self.paused_at = now
         self.paused_iterations = 0
         self._awaited_writes = self._writes.started
+        self._round_trip = 0.0
         self.pauses += 1
         for backlog, progress in tuple(self.backlogs.items()):
             if self.pauses - progress > STUCK_AFTER_PAUSES:
@@ -150,11 +155,15 @@ class Throttle:
 
     def count_iteration(self, now: float) -> None:
         self.paused_iterations += 1
-        limit = MIN_PAUSE_ITERATIONS if now - self.paused_at >= MAX_PAUSE_SECONDS else MAX_PAUSE_ITERATIONS
+        seconds = now - self.paused_at
+        limit = MIN_PAUSE_ITERATIONS if seconds >= MAX_PAUSE_SECONDS else MAX_PAUSE_ITERATIONS
+        is_writing = self._writes.finished < self._awaited_writes
+        if is_writing and self.paused_iterations >= MAX_PAUSE_ITERATIONS:  # a store in memory is done sooner
+            self._round_trip = seconds
         self.waits_for_store = (
             self.paused_iterations >= limit
-            and self._writes.finished < self._awaited_writes
-            and now - self.paused_at < MAX_STORE_PAUSE_SECONDS
+            and (is_writing or seconds < PAUSE_ROUND_TRIPS * self._round_trip)
+            and seconds < MAX_STORE_PAUSE_SECONDS
         )
         self.is_paused = bool(self.backlogs) and (self.paused_iterations < limit or self.waits_for_store)
 

@@ -7,6 +7,7 @@ import pytest
 from kube.base.concurrency.backpressure import (
     BACKPRESSURE,
     MAX_PENDING_BYTES,
+    MAX_PENDING_COSTLY_WRITES,
     MAX_PENDING_WRITES,
     Backlog,
     Backpressure,
@@ -15,6 +16,7 @@ from kube.base.concurrency.backpressure import (
 from kube.base.concurrency.checkpoints import (
     MAX_PAUSE_ITERATIONS,
     MAX_STORE_PAUSE_SECONDS,
+    PAUSE_ROUND_TRIPS,
     STUCK_AFTER_PAUSES,
 )
 from kube.simulation.loop import run
@@ -98,12 +100,19 @@ def test_without_a_backlog_the_writes_of_64_clients_share_an_iteration(trial):
     assert len(trial.run(*(trial.write(str(client)) for client in range(64)))) == 1
 
 
-@pytest.mark.parametrize(("size", "limit"), [(0, MAX_PENDING_WRITES), (MAX_PENDING_BYTES // 4, 4)])
-def test_writes_that_wait_for_the_store_throttle_only_their_resource(trial, size, limit):
-    pending = PendingWrites("pods")
+@pytest.mark.parametrize(
+    ("resource", "size", "limit"),
+    [
+        ("pods", 0, MAX_PENDING_WRITES),
+        ("pods", MAX_PENDING_BYTES // 4, 4),
+        ("jobs", 0, MAX_PENDING_COSTLY_WRITES),
+    ],
+)
+def test_writes_that_wait_for_the_store_throttle_only_their_resource(trial, resource, size, limit):
+    pending = PendingWrites(resource)
 
     async def write():
-        await trial.write()
+        await trial.write("a", resource)
         await pending.track(asyncio.sleep(0.1), size)
 
     async def main():
@@ -111,19 +120,23 @@ def test_writes_that_wait_for_the_store_throttle_only_their_resource(trial, size
         writes = asyncio.gather(*(write() for _ in range(2 * limit)))
         await asyncio.sleep(0.05)  # virtual time passes only if the loop does not spin
         await asyncio.gather(*trial.flood(200, "secrets"))
-        assert limit <= trial.done.count("a pods") <= limit + 2
+        assert limit <= trial.done.count(f"a {resource}") <= limit + 2
         await asyncio.wait_for(writes, 0.2)
 
     run(main())
 
 
-def test_a_write_that_hangs_in_the_store_prolongs_a_pause_only_up_to_a_limit(trial):
+@pytest.mark.parametrize(
+    ("latency", "pause"), [(0.02, 0.02 * PAUSE_ROUND_TRIPS), (3600, MAX_STORE_PAUSE_SECONDS)]
+)
+def test_a_pause_lasts_several_round_trips_to_the_store_up_to_a_limit(trial, latency, pause):
     async def main():
-        trial.backpressure.writes.started += 1
+        loop, writes = asyncio.get_running_loop(), trial.backpressure.writes
+        writes.started = 1
+        loop.call_later(latency, setattr, writes, "finished", 1)
         Backlog(["pods"], trial.backpressure).report(True)
-        loop = asyncio.get_running_loop()
         began = loop.time()
         await asyncio.wait_for(asyncio.gather(*trial.flood(2)), 10)
         return loop.time() - began
 
-    assert run(main()) == pytest.approx(MAX_STORE_PAUSE_SECONDS, abs=0.01)
+    assert run(main()) == pytest.approx(pause, abs=0.01)
