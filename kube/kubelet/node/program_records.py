@@ -64,7 +64,7 @@ class ProgramRecords:
         if has_rule(self._rules, image):
             return ""
         try:
-            records = self.select_foreign(await client.list(RuntimeClass))
+            records = self.select_foreign(await client.list(RuntimeClass, resource_version="0"))
         except ApiError as error:
             # Real containers must be able to restart while the API server is down.
             if is_not_found(error) or not is_simulated:
