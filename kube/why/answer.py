@@ -33,7 +33,7 @@ from kube.why.deleted import explain_deletion
 from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
 from kube.why.findings import collect_findings
 from kube.why.secrets import collect_strings_to_redact, redact
-from kube.why.workloads import KINDS, Workload, explain_workload, find_workload_resource
+from kube.why.workloads import KINDS, Workload, add_service_findings, explain_workload, find_workload_resource
 
 if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
@@ -70,9 +70,9 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     could not be read (see ``notes``).
     """
     notes: tuple[str, ...] = ()
-    """Messages about objects that could not be read."""
+    """Messages about objects that could not be read, and about what was rewritten for processes."""
     simulated: bool = False
-    """Whether the pod's node is simulated and no container has a program, so that nothing really runs."""
+    """Whether a container has started on a simulated node without a program, so that it runs nothing."""
     commands_not_run: tuple[str, ...] = ()
     """The simulated containers whose command is not interpreted, so that their exit code says nothing about it."""
     coroutines: tuple[str, ...] = ()
@@ -129,6 +129,7 @@ async def why(
             found, pod = await explain_workload(client, resource, name, namespace, now)
         except ApiError as error:
             raise await _add_not_found_hint(client, (resource,), name, namespace, error) from None
+        found = await add_service_findings(client, found)
     explain = partial(explain_scheduling, client, configuration=configuration) if decide else None
     return Answer(None if pod is None else await _explain_pod(client, pod, now, read_log, explain), found)
 
@@ -236,15 +237,29 @@ async def _explain_pod(
         node=pod.spec.node_name,
         findings=await _redact_findings(client, pod, collect_findings(evidence)),
         decision=made,
-        notes=tuple(notes),
+        notes=(*notes, *_describe_rewriting(evidence)),
         simulated=evidence.node is not None
         and is_simulated(evidence.node)
-        and any(each.name not in programs for each in pod.spec.containers),
+        and _has_started_without_program(pod, programs),
         commands_not_run=tuple(_iter_commands_not_run(pod)),
         coroutines=coroutines,
         host_programs=tuple(name for name in programs if name not in coroutines),
         unsupported=_list_unsupported(evidence),
     )
+
+
+def _has_started_without_program(pod: Pod, programs: Sequence[str]) -> bool:
+    """A container that has never started does not show whether it will run a program."""
+    return any(
+        each.name not in programs and (each.container_id or each.state.waiting is None)
+        for each in pod.status.container_statuses
+    )
+
+
+def _describe_rewriting(evidence: PodEvidence) -> Iterator[str]:
+    for container in all_containers(evidence.pod.spec):
+        if event := evidence.find_last_event("Rewritten", container=container.name):
+            yield f"Container {container.name}: {event.message}"
 
 
 def _list_containers_by_id(pod: Pod, prefix: str) -> tuple[str, ...]:
@@ -313,5 +328,7 @@ def _iter_failed_containers(pod: Pod) -> Iterator[tuple[str, bool]]:
     """Yields the name of each failed container, and whether the failure was in its previous run."""
     for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         end, last = status.state.terminated, status.last_state.terminated
+        if (latest := end or last) is not None and latest.reason == "ContainerStatusUnknown":
+            continue  # its log is lost too
         if (end is not None and end.exit_code) or (end is None and last is not None):
             yield status.name, end is None

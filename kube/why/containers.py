@@ -11,7 +11,7 @@ from kube.api.helpers.resources import is_restartable_init_container
 from kube.api.printers.columns import format_time_since
 from kube.api.types.core_v1 import Container, ContainerStateWaiting, ContainerStatus, Pod, Probe
 from kube.apimachinery.meta.accessor import find_condition, has_condition
-from kube.cri.simulated.behaviour import has_readiness_annotation
+from kube.cri.simulated.behaviour import NO_PROGRAM, has_readiness_annotation
 from kube.why.ended import describe_termination
 from kube.why.evidence import Finding, PodEvidence
 
@@ -82,12 +82,26 @@ def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
         end = status.last_state.terminated
         if status.restart_count and end is not None:
             text, advice = describe_termination(evidence, container, end)
+            when = _format_repeat_count(status.restart_count)
+            if end.finished_at:
+                when += f", the last time {format_time_since(end.finished_at, evidence.now)} ago"
             yield Finding(
                 "Restarted",
-                f"The container {container.name} has restarted {_format_repeat_count(status.restart_count)}, the last time "
-                f"{format_time_since(end.finished_at, evidence.now)} ago: {text}.",
+                f"The container {container.name} has restarted {when}: {text}.",
                 advice,
                 evidence.logs.get(container.name, ()),
+            )
+
+
+def explain_ports_in_use(evidence: PodEvidence) -> Iterator[Finding]:
+    """A process may not need the port that it declares, so this is a possible cause only if it does not work."""
+    for container, status in _containers_with_status(evidence.pod):
+        if status is None or status.ready or evidence.pod.status.phase == "Succeeded":
+            continue
+        if event := evidence.find_last_event("PortInUse", container=container.name):
+            age = format_time_since(event.last_timestamp, evidence.now)
+            yield Finding(
+                event.reason, f"The container {container.name} got a warning {age} ago: {event.message}"
             )
 
 
@@ -163,7 +177,10 @@ def _explain_waiting_container(
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
     advice = _missing_object_advice(said) or _ADVICE_BY_WAITING_REASON.get(reason, "")
-    if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
+    is_pull_failure = reason in ("ErrImagePull", "ImagePullBackOff")
+    if is_pull_failure and NO_PROGRAM in said:  # no registry was asked
+        return Finding(reason, text)
+    if is_pull_failure and container.image_pull_policy == "Always":
         if _node_has_image(evidence, container.image):
             text += (
                 " The node has the image, but imagePullPolicy: Always asks the registry at each start. That is the"

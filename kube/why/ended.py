@@ -39,6 +39,8 @@ def describe_termination(
     which may be empty.
     """
     name, code = container.name, end.exit_code
+    if end.reason == "ContainerStatusUnknown":  # the kubelet makes up the exit code and the message
+        return "its node has no record of how it ended, as after a restart of the node or the cluster", ""
     if end.reason == "OOMKilled":
         limit = container.resources.limits.get("memory")
         if limit is None:
@@ -58,11 +60,15 @@ def describe_termination(
     hook = evidence.find_last_event("FailedPostStartHook", container=name)
     if hook is not None and _happened_while_container_ran(hook, end):
         return f"the kubelet stopped it because its postStart hook failed: {hook.message}", ""
+    late = evidence.find_last_event("ServiceCreatedLater", container=name, text="restarts")
+    if late is not None and _happened_while_container_ran(late, end):
+        return f"its node stopped it: {late.message.removesuffix('.')}", ""
     signal = end.signal or (code - 128 if 128 < code < 160 else 0)
     text = f"it ended with exit code {code}"
     if signal:
         text += f" ({_SIGNALS.get(signal, f'signal {signal}')})"
-    if signal in _KUBELET_STOP_SIGNALS and (probe := _find_earlier_failed_probe_type(evidence, name)):
+    may_be_stopped = signal in _KUBELET_STOP_SIGNALS or code == 0  # a graceful server exits with 0
+    if may_be_stopped and (probe := _find_earlier_failed_probe_type(evidence, name)):
         return f"{text}, probably because its {probe} probe failed again", ""
     meaning, advice = _SHELL_EXIT_CODES.get(code, ("", ""))
     text += meaning

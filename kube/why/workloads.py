@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.api.helpers.jobs import get_external_controller_name
 from kube.api.helpers.pods import is_pod_active, is_pod_ready, is_pod_terminal
@@ -20,6 +21,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
 from kube.why.evidence import Finding, event_last_seen_time
 from kube.why.load_balancers import explain_missing_address
+from kube.why.services import explain_service
 
 
 def _desired_job_pod_count(job: Job, succeeded: int) -> int | None:
@@ -79,7 +81,7 @@ class Workload(Struct, frozen=True, rename="camel"):
     groups: tuple[PodStatusGroup, ...]
     """The pods grouped by status, with the groups that are not ready first."""
     findings: tuple[Finding, ...]
-    """Why there are fewer pods than desired, or why a load balancer has no address."""
+    """Why there are fewer pods than desired, or what is wrong with the Service of this name."""
 
 
 async def explain_workload(
@@ -91,7 +93,7 @@ async def explain_workload(
     if resource.kind not in _DESIRED_POD_COUNTS:
         raise bad_request(f"{resource.kind} has no pods of its own; ask for one of: pod, {', '.join(KINDS)}")
     obj: Any = await client.get(resource, name, namespace=namespace)
-    pods = await _list_workload_pods(client, resource.kind, obj)
+    pods = await list_workload_pods(client, resource.kind, obj)
     groups: dict[tuple[bool, str], list[Pod]] = {}
     for pod in pods:
         status = str(POD_COLUMNS.cells(pod, now)[2])
@@ -115,13 +117,28 @@ async def explain_workload(
     )
 
 
-async def _list_workload_pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
+async def add_service_findings(client: TypedClient, workload: Workload) -> Workload:
+    """A workload and its Service usually share their name, and the user can't know which to ask about."""
+    is_healthy = not workload.findings and all(each.is_ready for each in workload.groups)
+    if not workload.groups or not (is_healthy or workload.kind == "Service"):
+        return workload
+    try:
+        service = await client.get(Service, workload.name, namespace=workload.namespace)
+    except ApiError:  # there is none, or the user may not read it
+        return workload
+    pods = await list_workload_pods(client, "Service", service)
+    return replace(
+        workload, findings=(*workload.findings, *explain_service(service, pods, service.spec.ports))
+    )
+
+
+async def list_workload_pods(client: TypedClient, kind: str, obj: Any) -> list[Pod]:
     namespace = obj.metadata.namespace
     if kind == "CronJob":
         return [
             pod
             for job in await _list_owned_jobs(client, obj)
-            for pod in await _list_workload_pods(client, "Job", job)
+            for pod in await list_workload_pods(client, "Job", job)
         ]
     selector = _parse_selector(obj.spec.selector)
     if not selector.selectable or (kind == "Service" and selector.empty):

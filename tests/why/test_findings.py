@@ -370,6 +370,31 @@ def test_causes_of_other_runs_and_claims_that_wait_for_the_pod_are_no_causes():
     assert only.reason == "Unschedulable"
 
 
+@pytest.mark.parametrize(
+    ("end", "happened", "expected"),
+    [
+        (
+            {"exitCode": 0, "startedAt": "2026-01-01T00:06:00Z"},
+            ("Killing", "Container app failed liveness probe"),
+            "exit code 0, probably because its liveness probe failed again.",
+        ),
+        (ENDED, ("ServiceCreatedLater", "So it restarts."), "its node stopped it: So it restarts."),
+        (ENDED, ("ServiceCreatedLater", "Create the pod again."), "exit code 1."),
+        (
+            ENDED | {"startedAt": "2026-01-01T00:06:00Z"},
+            ("ServiceCreatedLater", "So it restarts."),
+            "exit code 1.",
+        ),
+        (ENDED, ("PortInUse", "The container is ready anyway."), "exit code 1."),
+    ],
+)
+def test_a_restart_is_explained_only_by_an_event_that_can_have_caused_it(end, happened, expected):
+    restarted = pod(containerStatuses=[state(last=end, restarts=2, ready=True)], **READY)
+    events = (event(*happened, container="app"),)
+    (finding,) = collect_findings(PodEvidence(pod=restarted, now=NOW, events=events))
+    assert finding.text.endswith(expected)
+
+
 def test_an_init_container_explains_why_the_others_wait():
     """The others have the state PodInitializing, and are not mentioned."""
     waits = pod(

@@ -38,6 +38,8 @@ UNSCRIPTED: Final = "kube-actors.dev/unscripted"
 
 Only a ``strict`` simulation sets it. The listed containers fail, unless they run a host program.
 """
+NO_PROGRAM: Final = "no program runs for the image"
+"""Begins the error of a pull with ``require_programs``."""
 PROGRAM_ID_PREFIX: Final = "program-"
 """Marks the ID of a container that runs a host program, which nothing else in the API shows."""
 COROUTINE_ID_PREFIX: Final = f"{PROGRAM_ID_PREFIX}coroutine-"

@@ -13,6 +13,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.simulated.behaviour import (
+    NO_PROGRAM,
     BehaviourError,
     PullBehaviour,
     has_pull_annotations,
@@ -60,7 +61,7 @@ class SimulatedImages:
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:  # noqa: ARG002  # there is no registry
         if self._lacks_program(spec.image):
             raise RuntimeServiceError(
-                f'no program runs for the image "{spec.image}": correct its name, or add it to programs= of Cluster'
+                f'{NO_PROGRAM} "{spec.image}": correct its name, or add it to programs= of Cluster'
             )
         behaviour = self._get_pull_behaviour(spec)
         if behaviour.delay:

@@ -6,6 +6,7 @@ from typing import Final
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.service_listeners.faults import Flow, ListenerFaults
 from kube.actors.network.service_listeners.listeners import Listener
+from kube.actors.network.service_listeners.refusals import explain_refusal
 from kube.actors.network.service_listeners.view import ClusterView
 from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
@@ -45,9 +46,7 @@ class Relay:
         for endpoint in listener.balancer.order_endpoints(connection.client_ip, route.endpoints, now):
             if await self._forward_to_endpoint(listener, connection, endpoint):
                 return
-        error = route.error
-        if route.endpoints:
-            error = f"no endpoint runs a program that listens on pod.port({route.endpoints[0][1]})"
+        error = route.error or explain_refusal(view, listener.key, route)
         if error and error != listener.last_error:
             listener.last_error = error
             get_logger(USER).warning("a connection was refused", to=f"{name}:{port}", reason=error)

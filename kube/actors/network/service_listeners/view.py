@@ -9,6 +9,7 @@ from kube.actors.network.service_routes import ServiceRoutes
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.cri.programs.running import ProgramPod
+from kube.proxy.server_index import NODES
 
 KINDS: Final = (Service, EndpointSlice, Namespace, Pod, Node)
 
@@ -106,6 +107,16 @@ class ClusterView:
 
     async def wait_until_synced(self) -> None:
         await self.changes.wait_until(lambda: self.is_synced)
+
+    def find_service_port(self, name: str, port: int) -> tuple[Service | None, int]:
+        """Returns the Service behind a listener's name, and translates a node port to the Service's port."""
+        if name != NODES:
+            return self.routes.find_service(name), port
+        for service in self.routes.index.services.values():
+            for each in service.spec.ports:
+                if each.node_port == port and each.protocol == "TCP":
+                    return service, each.port
+        return None, port
 
     def has_ip(self, ip: str) -> bool:
         return ip in self.programs_by_ip or bool(self.routes.index.reverse_lookup(ip))

@@ -1,0 +1,26 @@
+"""Explains why no endpoint took a connection."""
+
+from kube.actors.network.service_listeners.listeners import ListenerKey
+from kube.actors.network.service_listeners.view import ClusterView
+from kube.actors.network.service_routes import DOMAIN, Route
+from kube.why.services import explain_service, select_pods
+
+
+def explain_refusal(view: ClusterView, key: ListenerKey, route: Route) -> str:
+    """Returns an empty string if the pods are only not ready, which is normal while they start."""
+    reasons = []
+    if route.endpoints:
+        reasons.append(f"no endpoint runs a program that listens on pod.port({route.endpoints[0][1]})")
+    service, port = view.find_service_port(key.name, key.port)
+    if service is not None:
+        pods = select_pods(service, view.pods.values())
+        ports = [each for each in service.spec.ports if each.port == port]
+        reasons += (each.text for each in explain_service(service, pods, ports))
+        hostname = ".".join(key.name.removesuffix(f".svc.{DOMAIN}").split(".")[:-2])
+        name = service.metadata.name
+        known = {each.spec.hostname for each in pods if each.spec.subdomain == name}
+        if hostname and not reasons and hostname not in known:
+            return (
+                f"no pod has the hostname {hostname} and the subdomain {name} (a StatefulSet's serviceName)"
+            )
+    return ". ".join(reasons)
