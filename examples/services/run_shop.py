@@ -12,6 +12,7 @@ from kube import Cluster
 
 MANIFESTS = Path(__file__).with_name("shop.yaml")
 WORKLOADS = ("statefulset/db", "deployment/api", "deployment/front")
+SERVICES = {"db": 8080, "api": 80, "front": 80}
 
 
 async def main(data_dir: str, port: int) -> None:
@@ -28,7 +29,9 @@ async def main(data_dir: str, port: int) -> None:
         print(f"Dashboard: {cluster.dashboard_link}", file=sys.stderr)  # noqa: T201  # the program's output
         for workload in WORKLOADS:
             await cluster.client.wait_for(workload)
-        await cluster.address("front", 80)  # waits until the Service knows the ready pods
+        for name, service_port in SERVICES.items():
+            # This waits until the Service knows the ready pods. The dashboard shows the address.
+            await cluster.address(name, service_port)
         print(f"http://127.0.0.1:{cluster.published['30080/tcp']}/orders", flush=True)  # noqa: T201  # the program's output
         await cluster.wait()
 

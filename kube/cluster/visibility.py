@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Protocol
@@ -21,10 +21,7 @@ from kube.etcd.client.config import Etcd3Config
 
 class _Cluster(RunningCluster, Protocol):
     config: ClusterConfig
-    published: dict[str, int]
 
-    @property
-    def nodes(self) -> Mapping[str, object]: ...
     @property
     def url(self) -> str: ...
     @property

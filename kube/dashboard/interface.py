@@ -1,18 +1,24 @@
 """What the dashboard needs of a ``Cluster``."""
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
+    from kube.actors.node.machine import KubeletNode, SimulatedNodes
     from kube.actors.runtime.system import ActorSystem
     from kube.apiserver.loopback import LoopbackBackend
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.client.typed import TypedClient
+    from kube.kubelet.config import KubeletConfig
     from kube.scheduler.config.load import SchedulerConfiguration
 
 
 class RunningCluster(Protocol):
     loopback: "LoopbackBackend"
+    published: dict[str, int]
 
+    @property
+    def nodes(self) -> "Mapping[str, KubeletNode]": ...
     @property
     def reader(self) -> "TypedClient": ...
     @property
@@ -20,4 +26,5 @@ class RunningCluster(Protocol):
     @property
     def scheduler_configuration(self) -> "SchedulerConfiguration | None": ...
 
+    def node_parts(self, config: "KubeletConfig") -> "SimulatedNodes": ...
     def kubeconfig(self, name: str = ...) -> "Kubeconfig": ...

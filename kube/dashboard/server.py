@@ -33,7 +33,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
-from kube.dashboard import objects
+from kube.dashboard import applications, objects
 from kube.dashboard.interface import RunningCluster
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding
@@ -89,6 +89,8 @@ class Dashboard:
             "/why": self._handle_pod_diagnosis,
             "/kinds": self._handle_list_kinds,
             "/object": self._handle_describe_object,
+            "/services": self._handle_list_services,
+            "/workload": self._handle_list_workload_pods,
             objects.SECRETS_TABLE_PATH: self._handle_list_secrets,
         }
         self._server = Server(self.handle, host=HOST, tls=None)
@@ -148,6 +150,13 @@ class Dashboard:
     async def _handle_describe_object(self, query: Query) -> object:
         named = [first_query_value(query, key) for key in ("group", "kind", "namespace", "name")]
         return await objects.describe_object(self._cluster.reader, *named)
+
+    async def _handle_list_services(self, query: Query) -> object:
+        return await applications.list_services(self._cluster, first_query_value(query, "namespace"))
+
+    async def _handle_list_workload_pods(self, query: Query) -> object:
+        named = [first_query_value(query, key) for key in ("kind", "namespace", "name")]
+        return await applications.list_pod_uids(self._cluster.reader, *named)
 
     async def _handle_list_secrets(self, _: Query) -> object:
         maker = TableBuilder(printer_for("", "Secret"), "Metadata", "v1")

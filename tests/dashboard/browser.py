@@ -79,8 +79,14 @@ async def chromium(profile: Path, *arguments: str) -> AsyncIterator[Browser]:
     """``profile`` is an empty folder."""
     found = programs()
     assert found is not None
+    environment = os.environ | {"HOME": str(profile)}  # Chromium writes there despite --user-data-dir
     driver = await asyncio.create_subprocess_exec(
-        found[1], "--port=0", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True
+        found[1],
+        "--port=0",
+        env=environment,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
     )
     try:
         port = None

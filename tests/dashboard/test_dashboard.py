@@ -1,5 +1,6 @@
 """The dashboard in a real browser, and what it refuses to other programs."""
 
+import asyncio
 import json
 import re
 import tempfile
@@ -144,7 +145,7 @@ async def test_a_browser_follows_the_cluster() -> None:
 
         # The nodes, and the pod on one of them.
         await browser.run("document.querySelector('#search').value = ''")
-        await browser.run("document.querySelectorAll('#views button')[1].click()")
+        await click(browser, "#views button", "Nodes")
         await browser.until(f"{ROWS}.join() == 'node-00,node-10'")
         assert await browser.run(PRESS, {"key": "Home"}) == "taken"
         assert await browser.run(PRESS, {"key": "Home", "altKey": True}) == "left to the browser"
@@ -154,7 +155,7 @@ async def test_a_browser_follows_the_cluster() -> None:
         await client.create(
             replace(said, metadata=ObjectMeta(name="more", namespace="default"), involved_object=about)
         )
-        await browser.run("document.querySelectorAll('#views button')[3].click()")
+        await click(browser, "#views button", "Events")
         row = "[...document.querySelectorAll('#list [role=option]')].find(row => /deployment.shop/.test(row.textContent))"
         await browser.until(row)
         await browser.run(f"{row}.click()")
@@ -163,6 +164,59 @@ async def test_a_browser_follows_the_cluster() -> None:
         # The browser logs each request about the pod that failed because it crossed the deletion.
         late = re.compile(r"crash\S* - Failed to load resource")
         assert [each for each in await browser.complaints() if not late.search(each)] == []
+
+
+APPLICATION = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: api}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: api}}
+  template: {metadata: {labels: {app: api}}, spec: {containers: [{name: api, image: api}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: api}, spec: {selector: {app: api}, ports: [{port: 80}]}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: typo}
+spec: {type: NodePort, selector: {app: apy}, ports: [{port: 81, nodePort: 30080}]}
+"""
+
+
+@pytest.mark.long
+async def test_a_service_shows_its_address_and_pods_and_a_workload_its_merged_logs() -> None:
+    started = asyncio.Queue()
+
+    async def api(program) -> None:
+        started.put_nowait(program)
+        await asyncio.Event().wait()
+
+    cluster = Cluster(manifests=APPLICATION, programs={"api": api}, publish=["0:30080"], **LOCAL)
+    async with cluster, serving(cluster) as page, browsing() as browser:
+        first, second = await started.get(), await started.get()
+        await cluster.client.create(pod("other", logs="unrelated"))
+        first.logger.info("one")
+        await browser.open(page.link)
+        await click(browser, "#views button", "Services")
+        await browser.until(
+            TEXT, "#list", f"127.0.0.1:{cluster.published['30080/tcp']}The Service typo selects"
+        )
+        await click(browser, "#list [role=option]", "2/2api-0, api-1")
+        await browser.until(TEXT, ".addresses", "no local address")  # looking opens no port
+        second.logger.info(HOSTILE)
+        host, port = await cluster.address("api", 80)
+        await browser.until(TEXT, ".addresses", f"Port 80{host}:{port}")
+        await browser.until(TEXT, "#details .pods", "2 pods")
+
+        await click(browser, "#views button", "Resources")
+        await click(browser, "#kinds button", "StatefulSet")
+        await click(browser, "#list [role=option]", "apidefault2/2")
+        first.logger.info("three")
+        await browser.until(TEXT, ".log pre", "three")
+        shown = await browser.run("return document.querySelector('.log pre').textContent")
+        assert re.fullmatch(rf"api-0 .*one\napi-1 .*{re.escape(HOSTILE)}\napi-0 .*three\n", shown)
+        assert await browser.complaints() == []
 
 
 SITES = """

@@ -22,6 +22,8 @@ export function podsOf(name) {
   return onNode.get(name) ?? new Set();
 }
 
+export const podsByUid = (uids) => uids.map((uid) => pods.get(uid)).filter(Boolean);
+
 /** Compares two events. Their ages are rounded, so they can't give the order. */
 export const newestFirst = (one, other) => other.seen - one.seen || other.version - one.version;
 
@@ -126,6 +128,7 @@ function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec,
     health,
     status: word,
     simulated,
+    startedContainers: containers.filter(({ containerID }) => containerID).map((each) => each.name),
     ready: isStale ? `?/${all}` : row.Ready,
     requests: /^(Succeeded|Failed)$/.test(status.phase) ? null : requests(spec),
     restarts: parseInt(row.Restarts),

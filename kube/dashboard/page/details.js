@@ -6,6 +6,8 @@ import { age, byName, count, isKnown, make, setText } from "./dom.js";
 import { explanation } from "./explanation.js";
 import { log } from "./log.js";
 import { objectSections } from "./object.js";
+import { serviceSection } from "./services.js";
+import { hasPods, mergedLogs } from "./workload.js";
 
 const MOST_PODS = 200;
 const MOST_EVENTS = 8;
@@ -96,7 +98,15 @@ function podParts(pod) {
 
 function otherParts(item) {
   const { conditions, family, yaml } = sections(item);
-  return [conditions, family, eventSection(), yaml];
+  return [conditions, ...workloadParts(item), family, eventSection(), yaml];
+}
+
+function workloadParts(item) {
+  if (!hasPods(item)) return [];
+  if (item.kind !== "Service") return [mergedLogs(item, ending.signal)]; // its pods are among its dependents
+  const members = make("section", { className: "pods", ariaLabel: "Pods" });
+  const logs = mergedLogs(item, ending.signal, (found) => showPods(members, found));
+  return [serviceSection(item, ending.signal), members, logs];
 }
 
 /** For an event about another kind of object, or about a deleted object. */
@@ -169,12 +179,11 @@ function showNode() {
   ];
   const terms = facts.flatMap(([name, text]) => [make("dt", {}, name), make("dd", {}, text)]);
   if (!isKnown(section, facts)) section.replaceChildren(make("dl", {}, terms));
-  showPods();
+  showPods(panel.querySelector(".pods"), podsOf(shown.name));
 }
 
-function showPods() {
-  const section = panel.querySelector(".pods");
-  const found = [...podsOf(shown.name)].sort(byName);
+function showPods(section, members) {
+  const found = [...members].sort(byName);
   if (
     isKnown(
       section,

@@ -14,7 +14,7 @@ const SCORES =
 
 const note = (text) => make("p", { className: "note" }, text);
 
-function finding({ reason, text, advice, lines }) {
+export function finding({ reason, text, advice, lines }) {
   return make(
     "article",
     { className: "finding" },

@@ -6,6 +6,7 @@ import { closeDetails, openDetails, refreshDetails } from "./details.js";
 import { isKnown, make, setText } from "./dom.js";
 import { NodeMap } from "./map.js";
 import { followKinds, followTable } from "./resources.js";
+import { followServices } from "./services.js";
 import { VIEWS } from "./views.js";
 import { VirtualList } from "./virtual_list.js";
 
@@ -35,6 +36,7 @@ function showTab(name) {
   polls.abort();
   polls = new AbortController();
   showView(VIEWS[name]);
+  if (name === "services") followServices(picker.value, showTable, polls.signal);
   if (name !== "resources") return;
   followKinds(element("kinds"), picker.value, showKind, polls.signal);
   if (kind) followTable(kind, picker.value, showTable, polls.signal);
@@ -62,7 +64,7 @@ function showView(next) {
     column.addEventListener("click", () => sortBy(index));
     return column;
   });
-  element("columns").className = tab;
+  element("columns").className = view.widths ? "resources" : tab;
   element("columns").replaceChildren(...columns);
   element("list").className = view.width ? "tiles" : "";
   list.show(tab === "map" ? null : { ...view, open: openDetails });
@@ -84,7 +86,7 @@ function draw() {
   const found = all.filter(({ text }) => words.every((word) => text.includes(word)));
   const counts = Object.fromEntries(HEALTH.map((health) => [health, 0]));
   for (const { health } of found) counts[health]++;
-  element("filters").hidden = tab === "resources";
+  element("filters").hidden = !Object.keys(view.states).length;
   for (const health of HEALTH) {
     filters[health].hidden = !(health in view.states);
     setText(filters[health].firstChild, counts[health].toLocaleString("en"));

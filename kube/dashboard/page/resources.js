@@ -95,10 +95,17 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
     title: `${kind} objects`,
     items: new Map(items.map((item) => [item.uid, item])),
     note: metadata.continue && `Only the first ${MOST.toLocaleString("en")} are shown.`,
-    height: 36,
-    states: {},
     columns: titles.map((title, index) => [title, order(title, index)]),
     widths: titles.map((title, index) => `minmax(0, ${width(title, index)}fr)`).join(" "),
+    ...textRows(titles),
+  };
+}
+
+/** The part of a view that draws the `texts` of each item. */
+export function textRows(titles) {
+  return {
+    height: 36,
+    states: {},
     create: () => make("div", { className: "row any" }, titles.map(() => make("span"))),
     update(slot, item) {
       slot.dataset.health = item.health;

@@ -107,7 +107,14 @@ const MAP = { title: "Map", items: nodes, states: NODES.states, columns: [["Name
 /** A placeholder until the table of a kind has loaded. */
 const RESOURCES = { title: "Resources", items: new Map(), height: 36, states: {}, columns: [], problem: "…" };
 
-export const VIEWS = { pods: PODS, nodes: NODES, map: MAP, events: EVENTS, resources: RESOURCES };
+export const VIEWS = {
+  pods: PODS,
+  services: { ...RESOURCES, title: "Services" },
+  nodes: NODES,
+  map: MAP,
+  events: EVENTS,
+  resources: RESOURCES,
+};
 
 const SIZES = [13, 11, 9, 7, 5, 3];
 

@@ -134,6 +134,12 @@ class LoopbackServiceNetwork(PodNetwork):
             key = key._replace(owner=None)
         return self._listeners.ensure(pod, key).address
 
+    def find_host_port(self, service: Service, port: int) -> int | None:
+        """Returns the port that ``Cluster.address`` has opened for a Service's port, if any."""
+        key = ListenerKey(f"{service.metadata.name}.{service.metadata.namespace}.svc.{DOMAIN}", port)
+        listener = self._listeners.by_key.get(key)
+        return None if listener is None else listener.address[1]
+
     def publish_node_port(self, node_port: int, host_port: int) -> int:
         """Returns the port of the host, which is a free one if ``host_port`` is 0. Raises OSError."""
         self.ensure_watching()

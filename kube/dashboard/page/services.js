@@ -1,0 +1,66 @@
+// The list of Services, with their local addresses and their pods.
+
+import { poll, read } from "./api.js";
+import { podsByUid } from "./cluster.js";
+import { byName, isKnown, make, sortable } from "./dom.js";
+import { finding } from "./explanation.js";
+import { textRows } from "./resources.js";
+
+const TITLES = ["Name", "Namespace", "Ports", "Local address", "Ready", "Pods"];
+const NO_ADDRESS = "It has no local address. Open one with cluster.address, publish or kubectl port-forward.";
+
+const readServices = async (namespace, signal) =>
+  (await read(`services?${new URLSearchParams({ namespace })}`, { signal })).json();
+const toProblem = ({ message }) => ({ services: [], problem: message });
+
+/** Calls `show` repeatedly with a view of the Services, until the signal aborts. */
+export function followServices(namespace, show, signal) {
+  poll(signal, async () => {
+    const { services, note, problem } = await readServices(namespace, signal).catch(toProblem);
+    if (signal.aborted) return;
+    show({
+      ...textRows(TITLES),
+      id: "services",
+      title: "Services",
+      items: new Map(services.map((each) => [each.uid, toItem(each)])),
+      note,
+      problem,
+      columns: TITLES.map((title, index) => [title, index ? null : byName]),
+      widths: "minmax(110px, 2fr) minmax(76px, 1fr) minmax(44px, 1fr) minmax(130px, 2fr) 44px minmax(0, 6fr)",
+    });
+  });
+}
+
+function toItem({ uid, name, namespace, ports, addresses, pods, findings }) {
+  const members = podsByUid(pods);
+  const ready = members.filter(({ health }) => health === "running").length;
+  let health = "completed";
+  if (members.length) health = "running";
+  if (findings.length || ready < members.length) health = "unready";
+  const texts = [
+    name,
+    namespace,
+    ports.join(", "),
+    addresses.map(([, address]) => address).join(", "),
+    members.length ? `${ready}/${members.length}` : "",
+    findings[0]?.text ?? members.map((pod) => pod.name).join(", "),
+  ];
+  const key = sortable(`${name} ${namespace}`);
+  return { kind: "Service", group: "", uid, name, namespace, health, texts, key, text: texts.join(" ").toLowerCase() };
+}
+
+/** Returns the panel's section with a Service's problems and addresses. */
+export function serviceSection({ name, namespace }, signal) {
+  const section = make("section", { className: "addresses", ariaLabel: "Local addresses" });
+  poll(signal, async () => {
+    const service = (await readServices(namespace, signal)).services.find((each) => each.name === name);
+    section.hidden = !service;
+    if (!service || isKnown(section, [JSON.stringify(service)])) return;
+    const terms = service.addresses.flatMap(([port, at]) => [make("dt", {}, `Port ${port}`), make("dd", {}, at)]);
+    section.replaceChildren(
+      ...service.findings.map(finding),
+      terms.length ? make("dl", {}, terms) : make("p", { className: "note" }, NO_ADDRESS),
+    );
+  });
+  return section;
+}
