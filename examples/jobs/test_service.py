@@ -3,12 +3,14 @@
 import asyncio
 import hashlib
 import re
+import site
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+import pytest
 import service
 from aiohttp import ClientSession
 
@@ -29,6 +31,14 @@ GOOD = [("digest", "costs $$5 at $(HOSTNAME)"), ("sleep", "0.2")]
 BAD = [("exit", ""), ("cancel", ""), ("wrong-type", ""), ("sleep", "soon"), ("sleep", "3600")]
 MIX = GOOD * 10 + BAD
 JOBS = {f"job-{number}": MIX[number % len(MIX)] for number in range(500)}
+
+
+@pytest.fixture(autouse=True)
+def use_temporary_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A cluster with a name registers in ~/.kube, and can't clean up if it is killed."""
+    monkeypatch.setenv("PYTHONUSERBASE", site.getuserbase())  # keeps the packages of pip install --user
+    for name in ("HOME", "USERPROFILE"):
+        monkeypatch.setenv(name, str(tmp_path))
 
 
 @asynccontextmanager

@@ -1,16 +1,26 @@
 """The shop loses no request in a rolling update, and no order in a crash."""
 
 import asyncio
+import site
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import aiohttp
+import pytest
 import run_shop
 import shop
 
 from kube import Cluster
+
+
+@pytest.fixture(autouse=True)
+def use_temporary_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A cluster with a name registers in ~/.kube, and can't clean up if it is killed."""
+    monkeypatch.setenv("PYTHONUSERBASE", site.getuserbase())  # keeps the packages of pip install --user
+    for name in ("HOME", "USERPROFILE"):
+        monkeypatch.setenv(name, str(tmp_path))
 
 
 async def place_order(url: str, order_id: str) -> None:

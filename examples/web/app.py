@@ -2,6 +2,8 @@
 
 pip install fastapi uvicorn
 uvicorn app:app
+
+It prints the link to a dashboard. While it runs, `kube why web` explains the pods.
 """
 
 import asyncio

@@ -37,7 +37,7 @@ async def uvicorn(port, home):
             log += (await server.communicate())[1]
         assert server.returncode == 0, log.decode()
         assert b"Application shutdown complete" in log
-        assert all(line.startswith(b"INFO") for line in log.splitlines()), log.decode()
+        assert all(line.startswith((b"INFO", b"Dashboard: ")) for line in log.splitlines()), log.decode()
     finally:
         with suppress(ProcessLookupError):
             server.kill()

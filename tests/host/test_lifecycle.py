@@ -20,6 +20,7 @@ from kube.simulation import LoopClock, run
 from kube.store import StoreError, prefix_end
 from kube.testing import KubeServer
 from tests.host.trial import WEB, assert_healthy, build_pod
+from tests.platforms.home import set_home
 from tests.store.waiting import until
 
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
@@ -370,6 +371,8 @@ def test_a_store_serves_etcds_api_without_importing_the_api_server():
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-def test_the_job_service_passes_its_own_test(tmp_path):
+def test_the_job_service_passes_its_own_test(tmp_path, monkeypatch):
+    set_home(monkeypatch, tmp_path / "home")
     subprocess.run([sys.executable, "-m", "kube", "init", "jobs", tmp_path], check=True)
     subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True)
+    assert not (tmp_path / "home").exists()

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster
+from tests.platforms.home import set_home
 
 TEMPLATE = Path(__file__).parents[3] / "examples/services"
 IN_CONTAINERS = {
@@ -31,9 +32,11 @@ asyncio.run(main())
 
 
 @pytest.mark.long
-def test_the_template_passes_its_own_tests(tmp_path):
+def test_the_template_passes_its_own_tests(tmp_path, monkeypatch):
+    set_home(monkeypatch, tmp_path / "home")
     subprocess.run([sys.executable, "-m", "kube", "init", "services", tmp_path], check=True)
     subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True)
+    assert not (tmp_path / "home").exists()
 
 
 async def test_containers_lose_no_order_in_a_crash_and_no_request_in_an_update(
