@@ -11,6 +11,7 @@ from kube.cri.programs.output import ContainerOutput
 from kube.cri.programs.references import RUNTIME as PROCESS
 from kube.cri.programs.runner import HostProgramRunner
 
+_MAX_LINE_BYTES: Final = 16 * 1024
 _LINES_PER_ITERATION: Final = 200
 
 
@@ -33,11 +34,17 @@ async def _copy_log(machine: NodeRuntime, pod_uid: str, container_id: str, outpu
     with suppress(RuntimeServiceError, OSError):  # the container or its node is gone
         log = machine.streams.container_log(container_id)
         number = 0
+        line = b""
         while await log.wait_for_line(number):
-            output.add_line(log.read_line(number).text)
+            line += log.read_line(number).text  # a line from several writes has several entries
+            if line.endswith(b"\n") or len(line) >= _MAX_LINE_BYTES:
+                output.add_line(line)
+                line = b""
             number += 1
             if number % _LINES_PER_ITERATION == 0:
                 await asyncio.sleep(0)
+        if line:
+            output.add_line(line)
         for status in (await machine.runtime.pod_status(pod_uid)).containers:
             if status.id == container_id:
                 was_stopped = (

@@ -58,7 +58,8 @@ async def test_the_cause_of_a_servers_failed_start_is_in_the_pods_log():
 
 
 async def check_failed_exit(caplog, capsys, **settings):
-    command = [sys.executable, "-c", r"print('a\x1b[2J\rb'); raise SystemExit(3)"]
+    in_two_writes = r"import os, time; os.write(1, b'a\x1b'); time.sleep(0.1); os.write(1, b'[2J\rb')"
+    command = [sys.executable, "-c", f"{in_two_writes}; raise SystemExit(3)"]
     async with Cluster(programs={"web": command}, manifests=build_pod(spec=ONCE), **settings):
         await wait_for_text(caplog, "web/main has exited with the code 3:\n  a\\x1b[2J\\rb")
     assert capsys.readouterr().err == ("web/main | a\\x1b[2J\\rb\n" if settings["print_logs"] else "")
