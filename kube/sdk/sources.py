@@ -168,10 +168,20 @@ def _list_manifest_files(path: Path) -> list[Path]:
     return files
 
 
-def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
+def read_files_leniently(path: Path, warnings: list[str]) -> Iterator[ManifestItem]:
+    """Like ``read_objects``, but the last of two equal YAML keys wins, as with kubectl."""
+    for file in _list_manifest_files(path):
+        repeated: list[str] = []
+        yield from _parse_manifest(file.read_bytes(), str(file), repeated)
+        warnings += (f"{file}: {each}, so its last value is used" for each in repeated)
+
+
+def _parse_manifest(
+    text: str | bytes, name: str, repeated: list[str] | None = None
+) -> Iterator[ManifestItem]:
     is_empty = True
     try:
-        for document in parse_manifest_documents(text):
+        for document in parse_manifest_documents(text, repeated):
             is_empty = False
             place = SourceLocation(name, document)
             with _add_location_to_errors(place):

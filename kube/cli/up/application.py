@@ -12,7 +12,7 @@ from kube.cluster.cluster import Cluster
 from kube.cluster.config import RUNTIMES
 from kube.cluster.names import Facts
 from kube.cri.programs.rules import has_rule
-from kube.sdk.sources import MANIFEST_SUFFIXES, ManifestItem, read_objects
+from kube.sdk.sources import MANIFEST_SUFFIXES, ManifestItem, read_files_leniently
 
 
 def read_manifests(paths: Sequence[Path], *, recursive: bool) -> list[ManifestItem]:
@@ -25,12 +25,14 @@ def read_manifests(paths: Sequence[Path], *, recursive: bool) -> list[ManifestIt
         if not recursive and any(each.parent != path for each in files):
             warn([f"the subdirectories of {path} are not applied: add --recursive to include them"])
         sources += files if recursive and files else [path]
+    warnings: list[str] = []
     try:
-        items = list(read_objects(sources))
+        items = [item for each in sources for item in read_files_leniently(each, warnings)]
     except ApiError as error:
         raise CommandError(error.message) from None
     except OSError as error:
         raise CommandError(f"cannot read {error.filename}: {error.strerror}") from None
+    warn(warnings)
     return sorted(items, key=lambda each: each.type != ("v1", "Service"))
 
 

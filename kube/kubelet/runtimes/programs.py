@@ -116,6 +116,8 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
             defaults={"HOSTNAME": kernel_hostname(pod, self._node.config.cluster_domain)},
             services=self._build_service_env_vars(program_pod, services),
         )
+        if rule.host_image:
+            config = replace(config, mounts=(*config.mounts, *self._volumes.mount_host_paths(container, pod)))
         check_references(rule, dict(config.envs))
         await self._unsupported.report(pod, gaps)
         config = symlink_renamed_file_mounts(

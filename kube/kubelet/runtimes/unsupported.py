@@ -35,7 +35,7 @@ def list_unsupported_fields(pod: Pod, programs: Mapping[str, ProgramKind]) -> li
             *iter_ignored_process_fields(container, kind),
             *_iter_port_gaps(container),
             *_iter_handler_gaps(container, kind),
-            *_iter_mount_gaps(pod.spec, container),
+            *_iter_mount_gaps(pod.spec, container, kind),
         )
         found += (f"in {container.name}, {each}" for each in gaps)
     return found
@@ -118,12 +118,13 @@ def _iter_handler_gaps(container: Container, kind: ProgramKind) -> Iterator[str]
             yield f"{name} connects to the pod instead of {action.host}"
 
 
-def _iter_mount_gaps(spec: PodSpec, container: Container) -> Iterator[str]:
+def _iter_mount_gaps(spec: PodSpec, container: Container, kind: ProgramKind) -> Iterator[str]:
     volumes = {each.name: each for each in spec.volumes}
     for mount in container.volume_mounts:
         volume = volumes[mount.name]
         path = mount_path(mount)
-        if not is_supported_volume(volume):
+        is_host_path = kind == "image" and volume.host_path is not None and not mount.sub_path_expr
+        if not is_supported_volume(volume) and not is_host_path:
             yield f"{path} is not mounted, because of the type of the volume {volume.name}"
             continue
         claim = volume.persistent_volume_claim

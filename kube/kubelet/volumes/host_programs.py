@@ -2,17 +2,18 @@
 
 import os
 import shutil
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
+from kube.api.types.core_v1 import Container, PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.base.concurrency.offload import run_in_thread
 from kube.client.typed import TypedClient
-from kube.cri.interface import RuntimeServiceError
+from kube.cri.interface import Mount, RuntimeServiceError
 from kube.cri.programs.directories import PodDirectories
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.volumes.files import mount_path
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, VolumeManager
 from kube.kubelet.volumes.plugins.claim import get_claim_name
 from kube.kubelet.volumes.plugins.interface import MountSource
@@ -54,6 +55,21 @@ class HostProgramVolumeManager(VolumeManager):
             return None
         folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
         return MountSource(folder)
+
+    def mount_host_paths(self, container: Container, pod: Pod) -> Iterator[Mount]:
+        """Only a host image gets these, because it can reach the host's files anyway. Raises OSError or ValueError."""
+        sources = {each.name: each.host_path for each in pod.spec.volumes}
+        for mount in container.volume_mounts:
+            if (source := sources[mount.name]) is None or mount.sub_path_expr:
+                continue
+            path = Path(source.path)
+            if source.type == "DirectoryOrCreate":
+                path.mkdir(parents=True, exist_ok=True)
+            elif source.type == "FileOrCreate" and not path.exists():
+                path.touch()
+            if not path.exists():
+                raise ValueError(f"the hostPath {path} does not exist on this machine: create it")
+            yield Mount(mount_path(mount), str(_ensure_sub_path(path, mount.sub_path)))
 
     async def _ensure_claim_directory(self, pod: Pod, claim_name: str, *, is_ephemeral: bool) -> Path:
         claim = await self._client.get(PersistentVolumeClaim, claim_name, namespace=pod.metadata.namespace)

@@ -169,6 +169,7 @@ host-path:
   volume: {hostPath: {path: /usr}}
   sees: ["0o40755"]
   embedded: [KeyError]
+  process: ["0o40755"]
   event: /host is not mounted
 user:
   args: [has_uid 54321]

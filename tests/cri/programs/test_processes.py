@@ -347,3 +347,16 @@ async def test_code_that_outlives_its_pod_gets_no_port_and_no_address():
             pod.port(80)
         with pytest.raises(OSError, match="has been removed"):
             await pod.address("web", 80)
+
+
+async def test_a_later_client_finds_a_service_whose_server_keeps_only_one_of_its_ports():
+    with closing(PortPool()) as pool:
+        moved, fixed = pool.allocate(), pool.allocate()
+        service = build_service("db", ports=[{"name": f"p{each}", "port": each} for each in (moved, fixed)])
+        wait = "import os, time; print(os.environ['DB_HOST'], flush=True); time.sleep(600)"
+        programs = {"web": python(wait, f"$(POD_PORT_{moved})"), "caller": python(wait)}
+        async with Cluster(programs=programs, manifests=service) as cluster:
+            for name, image in (("early", "caller"), ("web", "web"), ("late", "caller")):
+                await cluster.client.apply(build_pod(name, image=image, env=env(DB_HOST="db")))
+                await wait_for_output(cluster, name)
+            assert (await cluster.client.logs("late")).startswith("127.")

@@ -140,7 +140,8 @@ class PeerLinks:
         if port in self._fixed_ports or (ip, port) in self._listeners.by_address:
             return True
         # On macOS and Windows, the bind would succeed, and take the connections of a server on 0.0.0.0.
-        return ip == LOOPBACK and has_listener(port)
+        # On Linux it fails by itself, and this check would find the listeners of other pods.
+        return ip == LOOPBACK and not can_list_listeners() and has_listener(port)
 
     def _is_served_at_own_port(self, name: str, port: int, pod: ProgramPod | None) -> bool:
         """Returns whether the name's ``port`` leads to the same port of the pod."""
