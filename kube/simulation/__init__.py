@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from kube.kubelet.simulated.node_failures import NodeFailure
     from kube.kubelet.simulated.node_groups import AutoscalerOptions, NodeGroup
     from kube.kubelet.simulated.pod_rules import PodRule
-    from kube.simulation.loop import run
+    from kube.simulation.runner import run
 else:
     _ORIGINS = {
         "AutoscalerOptions": "kube.kubelet.simulated.node_groups",
@@ -41,7 +41,7 @@ else:
         "Script": "kube.cri.simulated.scripts",
         "Uniform": "kube.cri.simulated.distributions",
         "Weighted": "kube.cri.simulated.distributions",
-        "run": "kube.simulation.loop",
+        "run": "kube.simulation.runner",
     }
     __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 

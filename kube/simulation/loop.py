@@ -5,6 +5,7 @@ TCP connections stay in memory, and using threads or subprocesses raises an erro
 
 import asyncio
 import itertools
+import math
 import signal
 import sys
 import threading
@@ -12,12 +13,15 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context, copy_context
+from functools import partial
 from heapq import heapify, heappop, heappush
 from typing import Any, NoReturn, TypeVar, TypeVarTuple, Unpack
 
+from kube.base.concurrency import offload
 from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks, wait_for_tasks
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
-from kube.simulation.network.event_loop import InMemoryNetworkLoop, UnsupportedIOError
+from kube.simulation.network.event_loop import InMemoryNetworkLoop
+from kube.simulation.network.findings import REAL_TIME_ADVICE, UnsupportedIOError
 from kube.simulation.network.hosts import find_process
 
 T = TypeVar("T")
@@ -43,7 +47,7 @@ class LivelockError(RuntimeError):
     """The loop has run so many iterations in so little virtual time that it is probably stuck."""
 
 
-class _CallbackHandle(asyncio.TimerHandle):
+class CallbackHandle(asyncio.TimerHandle):
     """A handle for ``call_soon`` callbacks and timers. It omits the standard handle's debugging support,
     because simulations create millions of handles.
     """
@@ -94,7 +98,7 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
     def __init__(self) -> None:
         super().__init__()
         if missing := _missing_asyncio_internals(self):
-            self.close()
+            super().close()
             raise RuntimeError(
                 f"virtual time needs private parts of asyncio that Python {sys.version.split()[0]} lacks: "
                 f"{', '.join(missing)}. Use an older Python or a newer kube-actors."
@@ -107,16 +111,20 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         """
         self._minute = (0, 0.0)
         """The (iteration count, virtual time) at the last livelock check."""
-        self._due: deque[_CallbackHandle] = deque()
-        self._timers: list[tuple[float, int, _CallbackHandle]] = []
+        self._due: deque[CallbackHandle] = deque()
+        self._timers: list[tuple[float, int, CallbackHandle]] = []
         """A heap of (deadline, sequence number, handle) tuples."""
         self._numbers = itertools.count()
         self._cancellations = 0
         """The number of timers cancelled since the heap was last compacted."""
-        self._frozen: list[_CallbackHandle] = []
+        self._frozen: list[CallbackHandle] = []
         """The callbacks that were held back because their container has ended."""
-        self.thread_error: UnsupportedIOError | None = None
-        """The error that another thread got for calling this loop. The task that waits for that thread never sees it."""
+        self.on_background_work: Callable[[asyncio.Future[Any]], None] = lambda _: None
+        """Is called with each future of ``run_in_executor``."""
+        self.on_unhandled_error: Callable[[dict[str, Any]], None] = lambda _: None
+        """Is called in addition to the exception handler, which the code under test may replace."""
+        self._needs_admission = False
+        """Whether ``_admit`` must see each callback even if no container has ended."""
 
     def time(self) -> float:
         return self._now
@@ -124,7 +132,7 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
     def call_soon(
         self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        handle = _CallbackHandle(self._now, callback, args, self, context)
+        handle = CallbackHandle(self._now, callback, args, self, context)
         self._due.append(handle)
         return handle
 
@@ -135,7 +143,7 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         *args: *_Ts,
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
-        timer = _CallbackHandle(when, callback, args, self, context)
+        timer = CallbackHandle(when, callback, args, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
 
@@ -147,7 +155,7 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
         when = self._now + delay
-        timer = _CallbackHandle(when, callback, args, self, context)
+        timer = CallbackHandle(when, callback, args, self, context)
         heappush(self._timers, (when, next(self._numbers), timer))
         return timer
 
@@ -158,34 +166,70 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         self._minute = (self.turns, self._now)
 
     def _run_once(self) -> None:
-        timers, due, ended = self._timers, self._due, self._ended_processes
+        timers, due = self._timers, self._due
         self.turns += 1
         if self.turns - self._minute[0] > self.max_turns:
             self._check_for_livelock()
         if not due and not self._stopping:  # type: ignore[attr-defined]  # set by stop()
-            while timers and timers[0][2].cancelled():
-                heappop(timers)
-            if not timers:
-                raise DeadlockError("nothing is ready and no timer is armed")
-            self._now = max(self._now, timers[0][0])
+            self._advance_clock(math.inf)
         end = self._now + RESOLUTION
         while timers and timers[0][0] <= end:
             due.append(heappop(timers)[2])
-        for _ in range(len(due)):
+        self._run_callbacks(len(due))
+
+    def _advance_clock(self, limit: float) -> None:
+        """Moves the clock to the next timer or to ``limit``, unless a real server sends something first."""
+        timers = self._timers
+        while timers and timers[0][2].cancelled():
+            heappop(timers)
+        if timers and timers[0][0] < limit:
+            limit = timers[0][0]
+        servers = self.network.real_servers if self._has_network else None
+        if servers and servers.relays and not servers.wait(limit, self.set_time):
+            return
+        if not timers and limit == math.inf:
+            raise DeadlockError("nothing is ready and no timer is armed")
+        self._now = max(self._now, limit)
+
+    def set_time(self, time: float) -> None:
+        self._now = max(self._now, time)
+
+    def _run_callbacks(self, count: int) -> None:
+        due, ended = self._due, self._ended_processes
+        for _ in range(count):
+            if not due:  # other iterations have run while a callback was blocked
+                break
             handle = due.popleft()
-            if handle._cancelled:  # noqa: SLF001  # an event loop may use the internals of its handles
+            if handle._cancelled or ((ended or self._needs_admission) and not self._admit(handle)):  # noqa: SLF001  # an event loop may use the internals of its handles
                 continue
-            if ended and (process := handle._context.get(CURRENT_PROCESS)) and process.has_ended:  # noqa: SLF001  # an event loop may use the internals of its handles
-                self._frozen.append(handle)
-                continue
+            context = handle._context  # noqa: SLF001  # an event loop may use the internals of its handles
             try:
-                handle._context.run(handle._callback, *handle._args)  # noqa: SLF001  # an event loop may use the internals of its handles
-            except (SystemExit, KeyboardInterrupt):
+                context.run(handle._callback, *handle._args)  # noqa: SLF001  # an event loop may use the internals of its handles
+            except KeyboardInterrupt:
                 raise
+            except SystemExit as error:
+                if (process := context.get(CURRENT_PROCESS)) is None:
+                    raise
+                process.exit(error.code)
             except BaseException as error:  # noqa: BLE001  # same handling as in the standard loop
-                self.call_exception_handler(
-                    {"message": f"Exception in callback {handle!r}", "exception": error, "handle": handle}
-                )
+                details = {
+                    "message": f"Exception in callback {handle!r}",
+                    "exception": error,
+                    "handle": handle,
+                }
+                context.copy().run(self.call_exception_handler, details)
+
+    def _admit(self, handle: CallbackHandle) -> bool:
+        """Returns whether a callback may run now, and keeps it otherwise."""
+        process = handle._context.get(CURRENT_PROCESS)  # noqa: SLF001  # an event loop may use the internals of its handles
+        if process is not None and process.has_ended and self._ended_processes:
+            self._frozen.append(handle)
+            return False
+        return True
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        self.on_unhandled_error(context)
+        super().call_exception_handler(context)
 
     def run_until_complete(self, future: Any) -> Any:
         errors: list[BaseException] = []
@@ -198,8 +242,8 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
             super().run_until_complete(self._unwind_frozen_tasks())
         if not errors:
             return result
-        if self.thread_error is not None:
-            errors[0].add_note(f"Before this error, {self.thread_error}")
+        if self.findings.failure not in (None, errors[0]):
+            errors[0].add_note(f"Before this error, {self.findings.failure}")
         raise errors.pop()
 
     async def _unwind_frozen_tasks(self) -> None:
@@ -237,41 +281,41 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
     ) -> asyncio.Handle:
         """Behaves like ``call_soon``. Raises UnsupportedIOError if called from another thread."""
         if asyncio._get_running_loop() is not self:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
-            error = UnsupportedIOError(f"a thread called into the simulation: {_NO_THREADS}")
-            self.thread_error = error
-            raise error
+            raise self.findings.refuse("a call from a thread", _NO_THREADS)
         return self.call_soon(callback, *args, context=context)
+
+    def run_in_executor(
+        self, executor: Any, func: Callable[[Unpack[_Ts]], T], *args: *_Ts
+    ) -> asyncio.Future[T]:
+        # The cluster's own code catches this error and does the work directly, so it must not fail a test.
+        if sys._getframe(1).f_globals is vars(offload):  # noqa: SLF001  # a documented function
+            raise UnsupportedIOError
+        return self._submit(executor, partial(func, *args))
+
+    def _submit(self, executor: Any, work: Callable[[], T]) -> asyncio.Future[T]:  # noqa: ARG002  # for subclasses
+        raise self.findings.refuse("run_in_executor", _NO_THREADS)
 
 
 def _build_unsupported_method(name: str) -> Callable[..., NoReturn]:
     def raise_unsupported(self: VirtualTimeLoop, *_: object, **__: object) -> NoReturn:
-        message = f"{name} does not work on virtual time: {UNSUPPORTED_METHODS[name]}"
-        if process := CURRENT_PROCESS.get():  # a web framework would turn the error into a bare status 500
-            self.network.timeline.record_failure(f"{process.name}: {message}")
-        raise UnsupportedIOError(message)
+        raise self.findings.refuse(name, UNSUPPORTED_METHODS[name])
 
     raise_unsupported.__name__ = name
     return raise_unsupported
 
 
-_NO_THREADS = (
-    "the clock can't wait for a thread. Call the function directly, and define FastAPI's handlers and "
-    "dependencies with async def"
-)
+_NO_THREADS = "the clock can't wait for a thread that it does not control. Pass patch=True, and start the thread during the run"
 _NO_DESCRIPTORS = (
-    "the loop watches no real files or sockets. Use asyncio.open_connection or asyncio.start_server"
+    f"the loop watches no real files or sockets. Use asyncio's streams or transports, or {REAL_TIME_ADVICE}"
 )
 UNSUPPORTED_METHODS = {
-    "run_in_executor": _NO_THREADS,
     **dict.fromkeys(("add_reader", "remove_reader", "add_writer", "remove_writer"), _NO_DESCRIPTORS),
     **dict.fromkeys(("sock_recv", "sock_recv_into", "sock_sendall", "sock_accept"), _NO_DESCRIPTORS),
     **dict.fromkeys(("connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"), _NO_DESCRIPTORS),
-    **dict.fromkeys(
-        ("sendfile", "sock_sendfile"), "it needs a real socket. Read the file and write its content"
-    ),
+    "sock_sendfile": _NO_DESCRIPTORS,
     **dict.fromkeys(
         ("create_datagram_endpoint", "sock_recvfrom", "sock_recvfrom_into", "sock_sendto"),
-        "the network has no UDP. Use TCP, or run this test on real time",
+        f"the network has no UDP. Use TCP, or {REAL_TIME_ADVICE}",
     ),
     **dict.fromkeys(
         ("create_unix_connection", "create_unix_server"),
@@ -279,11 +323,11 @@ UNSUPPORTED_METHODS = {
     ),
     **dict.fromkeys(
         ("add_signal_handler", "remove_signal_handler"),
-        "the loop gets no signals. Catch CancelledError, which a pod's coroutine gets in place of SIGTERM",
+        "the loop gets no signals. Pass patch=True, or catch CancelledError, which a pod's coroutine gets in place of SIGTERM",
     ),
     **dict.fromkeys(
         ("subprocess_exec", "subprocess_shell"),
-        "the clock can't wait for a process. Use a coroutine in its place, or run this test on real time",
+        f"the clock can't wait for a process. Use a coroutine in its place, or {REAL_TIME_ADVICE}",
     ),
 }
 """The event loop methods that the virtual-time loop does not support, with the cause and a remedy. Calling one raises
@@ -295,12 +339,7 @@ for _name in UNSUPPORTED_METHODS:
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """Runs a coroutine to completion on a new virtual-time loop and cancels the remaining tasks, like
-    ``asyncio.run``. Unlike that, it also works where an event loop is running, as in a Jupyter cell, and blocks
-    that loop until it returns.
-
-    Raises DeadlockError if no callback is ready and no timer is pending.
-    """
+    """The same as ``kube.simulation.run`` without patches."""
     return run_on_loop(main, VirtualTimeLoop())
 
 

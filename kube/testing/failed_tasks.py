@@ -1,58 +1,139 @@
-"""Finds the exceptions of tasks that nothing awaits. asyncio would log them at some garbage collection after the test."""
+"""Finds the failures of background work. asyncio would only log them, often at a garbage collection after the test."""
 
 import asyncio
+import gc
+import inspect
+import logging
+import traceback
 from contextvars import Context
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, Self
 
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.simulation.loop import VirtualTimeLoop
-from kube.simulation.network.hosts import find_process
+from kube.simulation.network.hosts import Process, find_process
+from kube.simulation.scope import is_user_code
 
-_RETRIEVAL_SECONDS: Final = 1e-6
-"""A task that awaits another one gets its exception before the clock advances."""
+_RETRIEVAL_SECONDS: Final = 0.01
+"""A task that awaits another one gets its exception within this time."""
+_SERVER_LOGGERS: Final = ("aiohttp.server", "uvicorn.error", "hypercorn.error", "websockets.server")
+"""These servers catch the exceptions of their handlers, and only log them."""
+_DISCONNECTS: Final = ("ConnectionReset", "ConnectionClosed", "ClientConnectionReset", "ClientDisconnect")
 
 
 class FailedTasks:
-    """Follows the tasks that the loop creates from now on. The loop must have its network already."""
+    """Follows the work that starts from now on. The loop must have its network already."""
 
     def __init__(self, loop: VirtualTimeLoop) -> None:
         self._loop = loop
         self._context = Context()
-        self._failed: list[asyncio.Task[Any]] = []
+        self._failed: dict[asyncio.Future[Any], Process | None] = {}
+        self._own_errors: dict[int, BaseException] = {}
+        """The exceptions of the test's own tasks, handled or not, by ``id``."""
+        self._unhandled: list[BaseException] = []
         create: Any = loop.get_task_factory()
 
         def create_and_follow(*arguments: Any, **options: Any) -> Any:
             task = create(*arguments, **options)
-            task.add_done_callback(self._on_done, context=self._context)
+            self._follow(task)
             return task
 
         loop.set_task_factory(create_and_follow)
+        loop.on_background_work = self._follow
+        loop.on_unhandled_error = self._on_unhandled_error
 
-    def _on_done(self, task: asyncio.Task[Any]) -> None:
-        if _peek_at_exception(task) is not None:
-            self._failed.append(task)
-            self._loop.call_later(_RETRIEVAL_SECONDS, self._add_to_timeline, task)
+    def __enter__(self) -> Self:
+        for name in _SERVER_LOGGERS:
+            logging.getLogger(name).addFilter(self._on_log_record)
+        return self
 
-    def _add_to_timeline(self, task: asyncio.Task[Any]) -> None:
-        if (error := _peek_at_exception(task)) is not None and (process := find_process(task)):
+    def __exit__(self, *_: object) -> None:
+        for name in _SERVER_LOGGERS:
+            logging.getLogger(name).removeFilter(self._on_log_record)
+
+    def _follow(self, future: asyncio.Future[Any]) -> None:
+        creator = CURRENT_PROCESS.get()
+        is_started_by_test = creator is None and _is_called_by_user()
+        future.add_done_callback(partial(self._on_done, creator, is_started_by_test), context=self._context)
+
+    def _on_done(
+        self, creator: Process | None, is_started_by_test: bool, future: asyncio.Future[Any]
+    ) -> None:
+        error: BaseException | None = future._exception  # noqa: SLF001  # exception() would mark it as retrieved
+        if error is None:
+            return
+        process = find_process(future) if isinstance(future, asyncio.Task) else creator
+        self._failed[future] = process
+        if process is not None:
+            self._loop.call_later(_RETRIEVAL_SECONDS, self._add_to_timeline, future, process)
+        elif is_started_by_test or _has_passed_user_code(error):
+            self._own_errors[id(error)] = error
+
+    def _add_to_timeline(self, future: asyncio.Future[Any], process: Process) -> None:
+        if (error := _peek_at_exception(future)) is not None:
             process.record_exception(error)
 
+    def _on_unhandled_error(self, details: dict[str, Any]) -> None:
+        error = details.get("exception")
+        if error is None or isinstance(error, asyncio.CancelledError):
+            return
+        if id(error) in self._own_errors:
+            self._unhandled.append(error)
+        elif "future" in details:  # the garbage collector reports it, in the context of any process
+            return
+        elif process := CURRENT_PROCESS.get():
+            process.record_exception(error)
+        elif "thread" in details or "handle" in details or _has_passed_user_code(error):
+            self._unhandled.append(error)
+
+    def _on_log_record(self, record: logging.LogRecord) -> bool:
+        error = record.exc_info[1] if record.exc_info else None
+        is_on_loop = asyncio._get_running_loop() is self._loop  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
+        # A handler is not at fault if its client disappears.
+        if (
+            is_on_loop
+            and error
+            and record.levelno >= logging.ERROR
+            and not type(error).__name__.startswith(_DISCONNECTS)
+        ):
+            self._on_unhandled_error({"exception": error})
+        return True
+
     def collect(self) -> list[BaseException]:
-        """Logs the exceptions that nothing has retrieved, and returns those of the test's own code."""
-        own = []
-        for task in filter(_peek_at_exception, self._failed):
-            error = task.exception()
-            assert error is not None
-            process = find_process(task)
-            get_logger(USER).error(
-                "a task has failed", owner=process.name if process else "the test", exc_info=error
-            )
-            code = getattr(task.get_coro(), "cr_code", None)
-            if process is None and code is not None and "-packages" not in code.co_filename:
-                own.append(error)
-        return own
+        """Logs the exceptions that nothing has retrieved, and returns those of the test's own work."""
+        # gather and shield pass an exception on to a future that only the garbage collector knows.
+        referrers = gc.get_referrers(*asyncio.Future.__subclasses__()) if self._own_errors else []
+        holders = [each for each in referrers if issubclass(type(each), asyncio.Future)]
+        for future in filter(_peek_at_exception, [*self._failed, *holders]):
+            is_own = id(_peek_at_exception(future)) in self._own_errors
+            if is_own or future in self._failed:
+                error: Any = future.exception()
+                process = self._failed.get(future)
+                get_logger(USER).error(
+                    "a task has failed", owner=process.name if process else "the test", exc_info=error
+                )
+                if is_own:
+                    self._unhandled.append(error)
+        for job in list(getattr(self._loop, "unretrieved", ())):
+            if job.done() and not job.cancelled() and job.exception():
+                self._unhandled.append(job.exception())
+        return list(self._unhandled)
 
 
-def _peek_at_exception(task: Any) -> BaseException | None:
-    """Returns an exception that nothing has retrieved. ``task.exception()`` would mark it as retrieved."""
-    return task._exception if task._log_traceback else None  # noqa: SLF001  # asyncio has no public way
+def _is_called_by_user() -> bool:
+    frame = inspect.currentframe()
+    while frame and frame.f_globals.get("__name__", "").startswith(
+        ("asyncio.", "kube.simulation.", __name__)
+    ):
+        frame = frame.f_back
+    return frame is not None and is_user_code(frame.f_code)
+
+
+def _has_passed_user_code(error: BaseException) -> bool:
+    return any(is_user_code(frame.f_code) for frame, _ in traceback.walk_tb(error.__traceback__))
+
+
+def _peek_at_exception(future: Any) -> BaseException | None:
+    """Returns an exception that nothing has retrieved. ``future.exception()`` would mark it as retrieved."""
+    return future._exception if future._log_traceback else None  # noqa: SLF001  # asyncio has no public way

@@ -2,28 +2,55 @@
 
 import asyncio
 import signal
-from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, contextmanager
+from contextvars import Context
+from functools import partial
+from typing import Any
 
 from kube.base.clock import LoopClock
 from kube.base.durations import Span, parse_positive_duration
 from kube.cluster.cluster import Cluster
-from kube.simulation.loop import VirtualTimeLoop, run_on_loop
+from kube.simulation.loop import VirtualTimeLoop
+from kube.simulation.patches.clocks import START_TIME
+from kube.simulation.runner import create_loop, run_strictly
 from kube.testing.failed_tasks import FailedTasks
-
-_START_TIME: Final = 1_800_000_000
-"""The cluster's time at the start of every run, in seconds since 1970."""
 
 _Test = Callable[..., Awaitable[object]]
 
 
+@contextmanager
+def _cancel_on_failure(loop: VirtualTimeLoop) -> Iterator[None]:
+    """Ends the block once the run has failed. It might otherwise wait an hour for a pod that can't start."""
+    task = asyncio.current_task()
+    loop.findings.on_failure = partial(loop.call_soon, lambda: task and task.cancel(), context=Context())
+    if loop.findings.failure is not None:
+        loop.findings.on_failure()
+    try:
+        yield
+    finally:
+        task = None
+
+
 class SeededRun:
     def __init__(
-        self, seed: int, *, is_verbose: bool, timeout: Span = "1h", start_delay: Span = 1.0, **settings: Any
+        self,
+        seed: int,
+        *,
+        is_verbose: bool,
+        timeout: Span = "1h",
+        start_delay: Span = 1.0,
+        patch: bool = True,
+        fresh_modules: Sequence[str] = (),
+        **settings: Any,
     ) -> None:
         self.report = ""
         """The timeline up to the end of the test, without the cluster's shutdown."""
+        self.real_servers: list[str] = []
+        """The addresses of those that the run has reached."""
+        self.is_invalid = False
+        """Whether the simulation has failed the run, whatever the test itself did."""
+        self._create_loop = partial(create_loop, seed, patch=patch, fresh_modules=fresh_modules)
         self._seed = seed
         self._is_verbose = is_verbose
         self._timeout = parse_positive_duration(timeout, "the timeout of kube_simulation")
@@ -32,37 +59,39 @@ class SeededRun:
 
     def call(self, test: _Test, arguments: dict[str, Any]) -> None:
         __tracebackhide__ = True
-        loop = VirtualTimeLoop()
+        loop = self._create_loop()
         handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
         try:
-            run_on_loop(self._run_with_cluster(loop, test, arguments), loop)
+            run_strictly(self._run_with_cluster(loop, test, arguments), loop)
         finally:
+            self.real_servers = [f"{host}:{port}" for host, port in loop.network.real_servers.used]
+            self.is_invalid = loop.findings.failure is not None
             # Several uvicorn servers restore these in the wrong order, and Ctrl-C would no longer stop pytest.
             for number, handler in handlers.items():
                 if signal.getsignal(number) != handler:
                     signal.signal(number, handler)
-        if loop.thread_error is not None:
-            raise loop.thread_error
 
     async def _run_with_cluster(self, loop: VirtualTimeLoop, test: _Test, arguments: dict[str, Any]) -> None:
         __tracebackhide__ = True
         loop.network.max_start_delay = self._start_delay
         timeline = loop.network.timeline
-        failed_tasks = FailedTasks(loop)
         async with AsyncExitStack() as stack:
+            failed_tasks = stack.enter_context(FailedTasks(loop))
             if self._settings or "kube_cluster" in arguments:
-                cluster = Cluster(seed=self._seed, clock=LoopClock(_START_TIME), **self._settings)
+                cluster = Cluster(seed=self._seed, clock=LoopClock(START_TIME), **self._settings)
                 await stack.enter_async_context(cluster)
                 if "kube_cluster" in arguments:
                     arguments = arguments | {"kube_cluster": cluster}
             try:
-                await self._run_with_timeout(test, arguments)
+                with _cancel_on_failure(loop):
+                    await self._run_with_timeout(test, arguments)
+                await asyncio.sleep(0)  # a task that has just failed reports that in the next iteration
             finally:
                 timeline.record("the test ended")
                 self.report = timeline.format(is_complete=self._is_verbose)
                 errors = failed_tasks.collect()
             if errors:
-                errors[0].add_note("It was raised in a task that the test started, and never awaited.")
+                errors[0].add_note("It was raised in the test's own background work, and nothing handled it.")
                 raise errors[0]
 
     async def _run_with_timeout(self, test: _Test, arguments: dict[str, Any]) -> None:

@@ -12,10 +12,13 @@ from typing import Any, Final
 
 import pytest
 
+from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_real_servers
+
 _MARKER: Final = "kube_simulation"
 _DEFAULT_SEEDS: Final = 20
 _FUNCTION_STASH_KEY: Final = pytest.StashKey[Any]()
 _TIMELINE_STASH_KEY: Final = pytest.StashKey[str]()
+_SERVERS_STASH_KEY: Final = pytest.StashKey[list[str]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -31,7 +34,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', start_delay=1, **settings): run an async test on virtual time, once for "
+        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', start_delay=1, patch=True, fresh_modules=(), **settings): run an async test on virtual time, once for "
         "each seed. Its fixture kube_cluster is a Cluster with these settings",
     )
 
@@ -121,9 +124,13 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     run = SeededRun(_get_seed(item), is_verbose=item.config.getoption("verbose") > 0, **settings)
     try:
         run.call(item.stash[_FUNCTION_STASH_KEY], arguments)
-    except BaseException:
+    except BaseException as error:
         item.stash[_TIMELINE_STASH_KEY] = run.report
+        if run.is_invalid and isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):
+            raise RuntimeError(f"a container raised {error!r}: skip or xfail in the test itself") from error
         raise
+    finally:
+        item.stash[_SERVERS_STASH_KEY] = run.real_servers
     return True
 
 
@@ -132,9 +139,18 @@ def _get_seed(item: Any) -> int:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
-    if result.failed and result.when == "call" and item.stash.get(_TIMELINE_STASH_KEY, ""):
+    if result.when != "call" or _FUNCTION_STASH_KEY not in item.stash:
+        return result
+    # Further attributes of a report reach the main process of pytest-xdist.
+    vars(result)["kube_real_servers"] = item.stash.get(_SERVERS_STASH_KEY, [])
+    if result.failed and call.excinfo is not None:
+        vars(result)["kube_seed"] = _get_seed(item)
+        vars(result)["kube_failure"] = identify_failure(item.nodeid, _get_seed(item), call.excinfo.value)
+    if result.failed and item.stash.get(_TIMELINE_STASH_KEY, ""):
         seed = _get_seed(item)
         join = subprocess.list2cmdline if sys.platform == "win32" else shlex.join
         name = item.nodeid.partition("::")[2]
@@ -146,3 +162,10 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         )
         result.sections.append((f"Timeline of seed {seed}", text))
     return result
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_terminal_summary(terminalreporter: Any) -> Generator[None, None, None]:
+    with show_each_failure_once(terminalreporter.stats):
+        yield
+    show_real_servers(terminalreporter)

@@ -1,6 +1,9 @@
 import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from aiohttp import web
 
 from kube.testing.seeded_run import SeededRun
 from tests.cri.programs.workloads import build_pod
@@ -27,3 +30,60 @@ def test_a_failed_task_of_a_pod_is_in_the_timeline():
     run.call(lambda: asyncio.sleep(5), {})
     assert "of web raised KeyError('forgotten')" in run.report
     assert "handled" not in run.report
+
+
+def raise_error(*_):
+    raise KeyError("background")
+
+
+async def call_failing_server(start):
+    server = await start()
+    _, writer = await asyncio.open_connection("localhost", 80)
+    writer.write(b"GET / HTTP/1.0\r\n\r\n")
+    await asyncio.sleep(1)
+    writer.close()
+    server.close()
+
+
+def serve_streams():
+    return asyncio.start_server(lambda *_: fail("background"), "localhost", 80)
+
+
+def serve_http():
+    return asyncio.get_running_loop().create_server(web.Server(lambda _: fail("background")), "localhost", 80)
+
+
+BACKGROUND_WORK = {
+    "gather": lambda _: asyncio.gather(fail("background")),
+    "shield": lambda _: asyncio.shield(fail("background")),
+    "a library's coroutine": lambda loop: loop.create_task(asyncio.to_thread({}.pop, "background")),
+    "callback": lambda loop: loop.call_soon(raise_error),
+    "thread": lambda _: threading.Thread(target=raise_error).start(),
+    "run_in_executor": lambda loop: loop.run_in_executor(None, raise_error),
+    "submit": lambda _: ThreadPoolExecutor().submit(raise_error),
+    "stream handler": lambda loop: loop.create_task(call_failing_server(serve_streams)),
+    "HTTP handler": lambda loop: loop.create_task(call_failing_server(serve_http)),
+}
+
+
+@pytest.mark.parametrize("is_kept", [False, True])
+@pytest.mark.parametrize("name", BACKGROUND_WORK)
+def test_an_unhandled_failure_in_the_background_fails_the_test(name, is_kept):
+    async def test():
+        kept.append(BACKGROUND_WORK[name](asyncio.get_running_loop()))
+        if not is_kept:
+            kept.clear()
+        await asyncio.sleep(5)
+
+    kept = []
+    with pytest.raises(KeyError, match="background"):
+        SeededRun(0, is_verbose=False).call(test, {})
+
+
+@pytest.mark.kube_simulation(seeds=1)
+@pytest.mark.parametrize("name", ["gather", "shield", "run_in_executor", "submit"])
+async def test_a_failure_that_is_handled_later_does_not_fail_the_test(name):
+    work = BACKGROUND_WORK[name](asyncio.get_running_loop())
+    await asyncio.sleep(5)
+    with pytest.raises(KeyError):
+        work.result()

@@ -3,6 +3,7 @@
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
 
@@ -34,7 +35,7 @@ async def serve(pod):
     await asyncio.Event().wait()
 
 @pytest.mark.kube_simulation(seeds=1, start_delay=0, nodes=3, programs={"web:*": serve}, manifests=APP)
-async def test_rollout(kube_cluster):
+async def test_rollout(kube_cluster, kube_seed):
     async def send(number):
         for _ in range(20):
             try:
@@ -52,7 +53,7 @@ async def test_rollout(kube_cluster):
         await asyncio.sleep(1.05)
         await kube_cluster.client.apply(APP.replace("web:1", "web:2"))
     print("requests:", *log)
-    assert not any("lost" in line for line in log)
+    assert not kube_seed or not any("lost" in line for line in log)  # the failure to replay is not the first run
 '''
 
 MISTAKES = """
@@ -69,6 +70,7 @@ async def test_hangs(kube_cluster):
 
 async def test_fixture(needs_cluster): ...
 
+@pytest.mark.kube_simulation(patch=False)
 async def test_thread():
     thread = threading.Thread(target=asyncio.get_running_loop().call_soon_threadsafe, args=[print])
     thread.start()
@@ -79,6 +81,47 @@ class TestSettings:
     async def test_arrive(self, kube_cluster, kube_seed):
         assert kube_cluster.config.seed == kube_seed in (3, 5)
         assert len(kube_cluster.nodes) == 2
+"""
+
+OUTCOMES = """
+import asyncio, socket, kube, pytest
+
+POD = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: web, image: web}]}}"
+server = socket.create_server(("127.0.0.1", 0))
+rule = kube.ImageRule(image="web", address="%s:%d" % server.getsockname())
+
+@pytest.mark.kube_simulation(seeds=6)
+async def test_two_ways(kube_seed):
+    raise OSError(f"status {502 + kube_seed % 2} after {kube_seed}.5 s from web-{'bcdfgh'[kube_seed] * 5}")
+
+async def skip(pod):
+    pytest.skip("no driver")
+
+@pytest.mark.kube_simulation(seeds=1, manifests=POD, programs={"web": skip})
+async def test_skip():
+    await asyncio.sleep(10)
+
+@pytest.mark.kube_simulation(seeds=1, manifests=POD, programs=[rule])
+async def test_server(kube_cluster):
+    pod = await kube_cluster.client.wait_for("pod/web")
+    await asyncio.open_connection(pod.status.pod_ip, 80)
+    server.close()
+"""
+
+STUCK = """
+import asyncio, signal, threading, pytest
+
+POD = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: web, image: web}]}}"
+
+async def web(pod):
+    signal.pthread_kill(threading.get_ident(), signal.SIGALRM)  # as if the time were up
+    while True:
+        pass
+
+@pytest.mark.timeout(500)
+@pytest.mark.kube_simulation(seeds=1, manifests=POD, programs={"web": web})
+async def test_stuck():
+    await asyncio.sleep(5)
 """
 
 
@@ -93,19 +136,18 @@ def run_pytest(folder, *arguments, hash_seed="1"):
 def test_a_failure_prints_a_short_timeline_and_a_command_that_replays_it_exactly(tmp_path):
     (tmp_path / "test_web.py").write_text(ROLLOUT)
     output = run_pytest(tmp_path, "--kube-seeds=3")
-    assert "3 failed" in output
+    assert "2 failed, 1 passed" in output
     pattern = re.compile(
         r"^requests: (.*?)\n.*?Timeline of seed (.*?)^  pytest (.*?)$", re.MULTILINE | re.DOTALL
     )
     runs = pattern.findall(output)
-    assert len({requests for requests, _, _ in runs}) == 3
-    _, timeline, arguments = runs[-1]
+    ((_, timeline, arguments),) = runs
     assert re.search(
         r"! the test -> web:80 \(web-\S+\): web-\S+ closed the connection without a reply", timeline
     )
     assert "is terminating" in timeline
     assert len(timeline.splitlines()) < 50
-    assert pattern.findall(run_pytest(tmp_path, *shlex.split(arguments), hash_seed="2")) == runs[-1:]
+    assert pattern.findall(run_pytest(tmp_path, *shlex.split(arguments), hash_seed="2")) == runs
 
 
 def test_the_readme_without_its_pre_stop_hook_fails_as_the_guide_shows(tmp_path):
@@ -118,6 +160,25 @@ def test_the_readme_without_its_pre_stop_hook_fails_as_the_guide_shows(tmp_path)
     guide = blocks(REPOSITORY / "docs/guides/testing-services.md")
     for line in next(each.text for each in guide if each.language == "text").splitlines():
         assert mask(line) in output
+
+
+@pytest.mark.parametrize("workers", ["0", "1"])
+def test_the_report_has_each_distinct_failure_once_and_names_real_servers(tmp_path, workers):
+    (tmp_path / "test_it.py").write_text(OUTCOMES)
+    output = run_pytest(tmp_path, "-n", workers)
+    assert re.findall(r"3 seeds fail in this way -+\n(.*)", output) == ["0, 2, 4", "1, 3, 5"]
+    assert len(re.findall(r"^E +OSError", output, re.MULTILINE)) == 2
+    assert "skip or xfail in the test itself" in output
+    assert "has its own clock and data, so a seed may not replay" in output
+    assert "7 failed, 1 passed" in output
+
+
+@pytest.mark.skipif(not hasattr(signal, "SIGALRM"), reason="there, pytest-timeout ends the whole process")
+def test_a_timeout_of_pytest_inside_a_pod_fails_the_test(tmp_path):
+    (tmp_path / "test_it.py").write_text(STUCK)
+    output = run_pytest(tmp_path)
+    assert "Failed: Timeout" in output
+    assert "1 failed" in output
 
 
 @pytest.mark.parametrize("option", ["--asyncio-mode=auto", "-pno:asyncio"])

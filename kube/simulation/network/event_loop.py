@@ -4,7 +4,7 @@ import asyncio
 import itertools
 import socket
 import weakref
-from asyncio import selector_events, sslproto, trsock
+from asyncio import constants, selector_events, sslproto, trsock
 from collections.abc import Callable, Coroutine
 from contextlib import ExitStack, suppress
 from contextvars import Context, copy_context
@@ -12,6 +12,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from kube.base.on_demand import LazyModule
+from kube.simulation.network.findings import REAL_TIME_ADVICE, Findings
+from kube.simulation.network.options import read_options
 
 if TYPE_CHECKING:
     from kube.simulation.network import pods, stack
@@ -25,11 +27,9 @@ else:
     _SocketTransport = selector_events._SelectorSocketTransport  # noqa: SLF001  # an event loop creates transports
 
 
-class UnsupportedIOError(NotImplementedError):
-    """Code on virtual time tried to use something outside of the event loop, such as a thread or a subprocess."""
-
-
 class _Transport(_SocketTransport):  # type: ignore[misc]  # the base class has no complete stub
+    _sendfile_compatible = constants._SendfileMode.FALLBACK  # noqa: SLF001  # the system call needs a real socket
+
     def __repr__(self) -> str:
         return f"<in-memory transport {self._extra['sockname']} to {self._extra['peername']}>"
 
@@ -89,10 +89,9 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         self._has_network = False
         self._ended_processes: list[Process] = []
         self._transports: weakref.WeakValueDictionary[int, _Transport] = weakref.WeakValueDictionary()
-        self._connected: weakref.WeakKeyDictionary[socket.socket, ConnectedSocket] = (
-            weakref.WeakKeyDictionary()
-        )
-        """The connection that stands in for each real socket that was passed to ``sock_connect``."""
+        self.findings = Findings()
+        self.stand_ins: weakref.WeakKeyDictionary[socket.socket, Any] = weakref.WeakKeyDictionary()
+        """The in-memory socket for each real one that the code under test has connected or bound."""
         self._real_sockets = ExitStack()
 
     @cached_property
@@ -101,7 +100,9 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         self._has_network = True
         if self.get_task_factory() is None:
             self.set_task_factory(_create_task)  # type: ignore[arg-type]  # the stub also allows generators
-        return stack.NetworkStack(self, self._ended_processes)
+        network = stack.NetworkStack(self, self._ended_processes, self.findings)
+        self._real_sockets.callback(network.real_servers.close)
+        return network
 
     @cached_property
     def idle_socket(self) -> socket.socket:
@@ -118,6 +119,8 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
     def close(self) -> None:
         asyncio.BaseEventLoop.close(self)
         self._real_sockets.close()
+        for sock in list(self.stand_ins):
+            sock.close()
 
     async def getaddrinfo(
         self,
@@ -152,12 +155,18 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
             raise ValueError("give either host and port, or sock")
         cleanup = ExitStack()
         if sock is not None:
-            _require_tcp(sock)
+            self.require_tcp(sock)
             host, port = sock.getsockname()[:2]
+            if bound := self.stand_ins.get(sock):
+                bound.close()
             cleanup.enter_context(self._real_sockets.enter_context(sock))
         names = [host or ""] if isinstance(host, str | None) else host
         ips = [ip for name in names for ip in await self.network.resolve(name)]
         listener: Any = self.network.bind(ips, _parse_port(port), cleanup)
+        if sock is not None:
+            listener.set_options(read_options(sock))
+        elif options.get("keep_alive"):
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         try:
             return await super().create_server(protocol_factory, sock=listener, **options)
         except BaseException:
@@ -174,12 +183,10 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
             if options.get("ssl") and options.get("server_hostname") is None:
                 options["server_hostname"] = host
         elif isinstance(sock, socket.socket):
-            if sock not in self._connected:
-                raise UnsupportedIOError(
-                    "a real connection can't be used on virtual time: pass a host and a port to create_connection"
-                )
-            sock.close()
-            sock = self._connected.pop(sock)
+            if sock not in self.stand_ins:
+                raise self.findings.refuse("a real connection", "pass a host and a port to create_connection")
+            with sock as real:
+                sock = self.stand_ins.pop(real)
         try:
             return await super().create_connection(protocol_factory, sock=sock, **options)
         except BaseException:
@@ -187,9 +194,18 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
             raise
 
     async def sock_connect(self, sock: socket.socket, address: Any) -> None:
-        """Connects in memory. The real socket stays unconnected, and is only good for ``create_connection``."""
-        _require_tcp(sock)
-        self._connected[sock] = await self._connect(*address[:2])
+        """Connects in memory. The real socket stays unconnected."""
+        self.require_tcp(sock)
+        options = read_options(sock)
+        connection = await self._connect(*address[:2])
+        connection.set_options(options)
+        if bound := self.stand_ins.get(sock):
+            bound.close()
+        self.stand_ins[sock] = connection
+
+    def require_tcp(self, sock: socket.socket) -> None:
+        if not is_tcp(sock):
+            raise self.findings.refuse("a UDP or Unix socket", f"use TCP, or {REAL_TIME_ADVICE}")
 
     async def _connect(self, host: str | bytes | None, port: int | str | None) -> "ConnectedSocket":
         number = _parse_port(port)
@@ -239,9 +255,8 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
             sock.writer.callback = None
 
 
-def _require_tcp(sock: socket.socket) -> None:
-    if sock.type != socket.SOCK_STREAM or sock.family not in (socket.AF_INET, socket.AF_INET6):
-        raise UnsupportedIOError("the network of virtual time has no UDP or Unix sockets: use TCP")
+def is_tcp(sock: socket.socket) -> bool:
+    return sock.type == socket.SOCK_STREAM and sock.family in (socket.AF_INET, socket.AF_INET6)
 
 
 def _decode(text: str | bytes) -> str:

@@ -3,8 +3,9 @@
 import asyncio
 import gc
 import itertools
+import signal
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextvars import Context, copy_context
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -32,7 +33,12 @@ class Host:
         self.namespace = namespace
         self.node = node
         self.uid = uid
+        self.hostname = name
         self.has_power = True
+        self.listeners: dict[int, dict[str, Any]] = {}
+        """The sockets that are bound to each port, by IP address. Pods with ``hostNetwork`` share them."""
+        self.get_real_server: Callable[[], Address | None] = lambda: None
+        """Returns the address in the pod's image rule, if it has one."""
         self._ports = itertools.cycle(_EPHEMERAL_PORTS)
 
     def __str__(self) -> str:
@@ -54,13 +60,32 @@ class Process:
     """
 
     def __init__(
-        self, host: Host, name: str, timeline: Timeline, ended: list["Process"], start_delay: float
+        self,
+        loop: asyncio.AbstractEventLoop,
+        host: Host,
+        name: str,
+        timeline: Timeline,
+        ended: list["Process"],
+        *,
+        number: int,
+        start_delay: float,
     ) -> None:
         """The process adds itself to ``ended`` when it ends."""
         self.host = host
         self.name = name
+        self.number = number
+        """Differs between the processes of a run, and is the same in a replay."""
         self.has_ended = False
         self.sockets: dict[OwnedSocket, None] = {}
+        self.environment: Mapping[str, str] = {}
+        self.signal_handlers: dict[int, Callable[[], object]] = {}
+        """Each function schedules the container's own handler."""
+        self.exit_code: int | None = None
+        """Is set when code other than the main coroutine has asked to exit."""
+        self.before_exit: Callable[[], None] = lambda: None
+        """Runs in the process after its main coroutine, and may block."""
+        self._loop = loop
+        self._main: asyncio.Task[int] | None = None
         self._timeline = timeline
         self._ended = ended
         self._start_delay = start_delay
@@ -70,7 +95,7 @@ class Process:
 
     async def run(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
         """Runs the container's main coroutine, and returns its exit code.
-        Cancellations are passed on to the coroutine.
+        A cancellation stands for SIGTERM. Unless the process has a handler for that, its coroutine is cancelled.
         """
         if self._end_event.is_set():
             return _KILLED_EXIT_CODE
@@ -78,6 +103,7 @@ class Process:
         context.run(CURRENT_PROCESS.set, self)
         owner = TaskOwner(self.name, on_error=lambda *_: None)
         main = context.run(owner.start, self._run_until_exit(function, log), name="main")
+        self._main = main
         main.add_done_callback(lambda _: self._end("exited"))  # it may be cancelled before its first step
         while not self.has_ended:
             try:
@@ -85,7 +111,9 @@ class Process:
             except asyncio.CancelledError:
                 if not self.has_ended:
                     self._timeline.record(f"{self.name} got SIGTERM", self.host.name)
-                    main.cancel()
+                    self.signal_handlers.get(signal.SIGTERM, main.cancel)()
+        if self.exit_code is not None:
+            return self.exit_code
         return main.result() if main.done() else _KILLED_EXIT_CODE
 
     async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
@@ -99,7 +127,23 @@ class Process:
                 self._timeline.record_failure(f"{self.name} failed with exit code {code}: {last}")
             return code
         finally:
+            if not self.has_ended:
+                self.before_exit()
             self._end("exited")
+
+    def exit(self, code: object, *, is_immediate: bool = False) -> None:
+        """Implements ``sys.exit`` in a task or callback, after which ``asyncio.run`` would cancel the main
+        coroutine. ``is_immediate`` is for ``os._exit``.
+        """
+        if self.has_ended or self._main is None:
+            return
+        self.exit_code = int(code or 0) if isinstance(code, int | None) else 1
+        if self.exit_code:
+            self._timeline.record_failure(f"{self.name} called exit({code!r})")
+        if is_immediate:
+            self._end("exited")
+        else:
+            self._main.cancel()
 
     def record_exception(self, error: BaseException) -> None:
         """Adds an exception that does not end the process to the timeline."""
@@ -118,7 +162,7 @@ class Process:
             self._timeline.record(f"{self.name} {how}", self.host.name)
         for each in tuple(self.sockets):
             each.close_with_process(is_killed=is_killed)
-        others = asyncio.all_tasks() - {asyncio.current_task()}
+        others = asyncio.all_tasks(self._loop) - {asyncio.current_task(self._loop)}
         self._frozen_tasks = [task for task in others if find_process(task) is self]
         for task in self._frozen_tasks:
             task.cancel()  # it stays frozen, but gives up its place in the queues and locks that it waits for

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
+from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
@@ -13,6 +14,7 @@ from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.network import Backend, PodNetwork
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
+from kube.kubelet.containers.network import kernel_hostname
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.router import ClusterRouter
 from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
@@ -39,15 +41,20 @@ class VirtualPodNetwork(PodNetwork):
         host = Host(
             pod.spec.metadata.name, ip, namespace=pod.namespace, node=pod.spec.spec.node_name, uid=pod.uid
         )
+        host.hostname = kernel_hostname(pod.spec, DOMAIN)
+        host.get_real_server = lambda: pod.target
         self._hosts[pod.uid] = host
         self._router.add_host(host)
 
     def remove_pod(self, pod: ProgramPod) -> None:
-        self._router.remove_host(self._hosts.pop(pod.uid))
+        host = self._hosts.pop(pod.uid)
+        self._stack.disconnect_real_server(host)
+        self._router.remove_host(host)
 
     def cut_power(self, pod_uid: str) -> None:
         if host := self._hosts.get(pod_uid):
             host.has_power = False
+            self._stack.disconnect_real_server(host)
             self._stack.timeline.record(f"node {host.node} lost power, and with it pod {host}")
 
     def find_function(self, rule: ImageRule) -> PodFunction:

@@ -62,7 +62,8 @@ class ClusterRouter(Router):
             )
             for kind in self._objects.handlers
         }
-        self._hosts_by_ip = {stack.test_host.ip: stack.test_host}
+        self._hosts_by_ip = {stack.test_host.ip: [stack.test_host]}
+        """Pods with ``hostNetwork`` share their node's address."""
         self._current_routes = NodeRoutes(_TEST, "", rng)
         """The rules without any delay."""
         self._routes = {_TEST: NodeRoutes(_TEST, "", rng)}
@@ -80,13 +81,17 @@ class ClusterRouter(Router):
         await self._tasks.aclose()
 
     def add_host(self, host: Host) -> None:
-        self._hosts_by_ip[host.ip] = host
+        hosts = self._hosts_by_ip.setdefault(host.ip, [])
+        if hosts:
+            host.listeners = hosts[0].listeners
+        hosts.append(host)
         self._stack.routers[host] = self
         self._ensure_routes(host.node)
 
     def remove_host(self, host: Host) -> None:
         del self._stack.routers[host]
-        if self._hosts_by_ip.get(host.ip) is host:
+        self._hosts_by_ip[host.ip].remove(host)
+        if not self._hosts_by_ip[host.ip]:
             del self._hosts_by_ip[host.ip]
 
     async def check_address(self, name: str, port: int) -> None:
@@ -207,7 +212,9 @@ class ClusterRouter(Router):
     def find_host(self, source: Host, address: Address) -> Host:
         ip, port = address
         objects = self._objects
-        if target := self._hosts_by_ip.get(ip):
+        if hosts := self._hosts_by_ip.get(ip):
+            listening = [each.process.host for each in hosts[0].listeners.get(port, {}).values()]
+            target: Host = (listening or hosts)[-1]
             if denial := objects.explain_denial(source, target, port):
                 raise PacketLostError(denial)
             return target

@@ -7,12 +7,15 @@ import socket
 from collections.abc import Sequence
 from contextlib import ExitStack
 from contextvars import Context
+from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
 from kube.base.cache import memoize
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.simulation.network.findings import Findings
 from kube.simulation.network.hosts import Address, Host, Process
+from kube.simulation.network.real_servers import RealServers
 from kube.simulation.network.tcp import (
     ConnectedSocket,
     ListeningSocket,
@@ -83,7 +86,10 @@ _SEVERAL_CLUSTERS: Final = Router(
 class NetworkStack:
     """The sockets of all hosts on one event loop. Implements ``tcp.Kernel``."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, ended_processes: list[Process]) -> None:
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, ended_processes: list[Process], findings: Findings
+    ) -> None:
+        self.findings = findings
         self.loop = loop
         self.context = Context()
         self.sockets: dict[int, MemorySocket] = {}
@@ -96,18 +102,33 @@ class NetworkStack:
         self.routers: dict[Host, Router] = {}
         """The router of each pod."""
         self._ended_processes = ended_processes
+        self._process_numbers = itertools.count()
         self._test_process = self.create_process(self.test_host, "the test")
-        self._listeners: dict[tuple[Host, int], dict[str, ListeningSocket]] = {}
-        """The sockets that are bound to each port, by IP address."""
+        self.real_servers = RealServers(self)
+        self._relay_processes: dict[Host, Process] = {}
         self._descriptors = itertools.count(_FIRST_DESCRIPTOR)
 
     def allocate_descriptor(self) -> int:
         return next(self._descriptors)
 
     def create_process(self, host: Host, name: str, start_delay: float = 0.0) -> Process:
-        return Process(host, name, self.timeline, self._ended_processes, start_delay)
+        number = next(self._process_numbers)
+        return Process(
+            self.loop,
+            host,
+            name,
+            self.timeline,
+            self._ended_processes,
+            number=number,
+            start_delay=start_delay,
+        )
 
-    def _get_caller(self) -> Process:
+    def disconnect_real_server(self, host: Host) -> None:
+        """Ends the connections that reach a real server through a pod."""
+        if process := self._relay_processes.pop(host, None):
+            process.kill()
+
+    def get_caller(self) -> Process:
         process: Process = CURRENT_PROCESS.get() or self._test_process
         if process.has_ended:
             raise build_os_error(errno.ENETDOWN, f"{process.name} has ended")
@@ -120,14 +141,14 @@ class NetworkStack:
 
     async def resolve(self, name: str) -> list[str]:
         """Returns the addresses for a name or an address. Raises socket.gaierror."""
-        host = self._get_caller().host
+        host = self.get_caller().host
         name = name.lower()
         name = _IPV4_EQUIVALENTS.get(name, name)
         if _is_ip_address(name):
             return [name]
         if name == TEST_HOST_NAME:
             return [self.test_host.ip]
-        if name == host.name:
+        if name in (host.name, host.hostname):
             return [host.ip]
         try:
             return await self._get_router(host).resolve(host, name)
@@ -136,17 +157,17 @@ class NetworkStack:
             raise
 
     def find_name(self, ip: str) -> str:
-        return "localhost" if ip == LOOPBACK else self._get_router(self._get_caller().host).find_name(ip)
+        return "localhost" if ip == LOOPBACK else self._get_router(self.get_caller().host).find_name(ip)
 
     def bind(self, ips: Sequence[str], port: int, cleanup: ExitStack) -> ListeningSocket:
         """Binds one socket to all of the addresses. ``cleanup`` is closed with it. Raises OSError."""
-        process = self._get_caller()
+        process = self.get_caller()
         host = process.host
         while not port:
             candidate = host.next_ephemeral_port()
-            if not self._listeners.get((host, candidate)):
+            if not host.listeners.get(candidate):
                 port = candidate
-        bound = self._listeners.setdefault((host, port), {})
+        bound = host.listeners.setdefault(port, {})
         for ip in ips:
             if not _is_local(host, ip):
                 raise build_os_error(errno.EADDRNOTAVAIL, f"{ip} is not an address of {host}")
@@ -160,7 +181,7 @@ class NetworkStack:
 
     async def connect(self, address: Address) -> ConnectedSocket:
         """Connects the calling process to an IP address. Raises OSError."""
-        process = self._get_caller()
+        process = self.get_caller()
         source = process.host
         router = self._get_router(source)
         name = router.find_name(address[0]).removesuffix(".svc.cluster.local").removesuffix(".default")
@@ -213,17 +234,25 @@ class NetworkStack:
         self, process: Process, dialed: Address, target: Host, endpoint: Address, path: Path
     ) -> ConnectedSocket:
         ip, port = endpoint
-        bound = self._listeners.get((target, port), {})
+        bound = target.listeners.get(port, {})
         listener = bound.get(ip) or bound.get(ANY_ADDRESS)
         if listener is None and bound:
             raise build_os_error(
                 errno.ECONNREFUSED, f"{target} listens only on {next(iter(bound))}, not on 0.0.0.0"
             )
-        if listener is None or not listener.is_listening:
+        if listener is not None and listener.is_listening:
+            owner = listener.process
+            accept = listener.enqueue
+        elif target.has_power and (address := target.get_real_server()):
+            if target not in self._relay_processes:
+                self._relay_processes[target] = self.create_process(target, f"the relay of {target}")
+            owner = self._relay_processes[target]
+            accept = partial(self.real_servers.add_relay, address, self.real_servers.connect(address))
+        else:
             raise build_os_error(errno.ECONNREFUSED, f"{target} does not listen on port {port}")
         local = LOOPBACK if ip.startswith("127.") else process.host.ip, process.host.next_ephemeral_port()
         client = ConnectedSocket(self, process, (local, dialed), path)
-        listener.enqueue(ConnectedSocket(self, listener.process, (endpoint, local), path, client))
+        accept(ConnectedSocket(self, owner, (endpoint, local), path, client))
         return client
 
 

@@ -2,14 +2,18 @@
 
 import asyncio
 import errno
+import math
 import os
 import socket
+import sys
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import Context
 from enum import Enum
 from typing import Any, Final, NamedTuple, Protocol
 
+from kube.simulation.network import options
+from kube.simulation.network.findings import Findings
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.timeline import Timeline
 
@@ -38,6 +42,7 @@ class Kernel(Protocol):
     context: Context
     """The context of the network's own timers, which must outlive the process that started them."""
     sockets: dict[int, "MemorySocket"]
+    findings: Findings
 
     def allocate_descriptor(self) -> int: ...
 
@@ -70,17 +75,14 @@ class Watcher:
     def schedule(self) -> None:
         if self.callback is not None and not self._is_scheduled and self._is_ready():
             self._is_scheduled = True
-            self._kernel.loop.call_soon(self._run_scheduled, context=self._kernel.context)
+            context = self.callback[0]
+            self._kernel.loop.call_soon(self._run, context, context=context)
 
-    def _run_scheduled(self) -> None:
+    def _run(self, context: Context) -> None:
         self._is_scheduled = False
-        self.run()
-
-    def run(self) -> None:
-        if self.callback is not None and self._is_ready():
-            context, function, arguments = self.callback
-            context.run(function, *arguments)
-            self.schedule()
+        if self.callback is not None and self.callback[0] is context and self._is_ready():
+            self.callback[1](*self.callback[2])
+        self.schedule()
 
 
 class MemorySocket:
@@ -95,7 +97,7 @@ class MemorySocket:
         self.writer = Watcher(kernel, self.is_writable)
         self._kernel = kernel
         self._address = address
-        self._options: dict[tuple[int, int], int | bytes] = {}
+        self.options: dict[options.Option, int | bytes] = dict(options.DEFAULTS)
         self._descriptor = kernel.allocate_descriptor()
         kernel.sockets[self._descriptor] = self
         process.sockets[self] = None
@@ -119,10 +121,16 @@ class MemorySocket:
         """Does nothing, because these sockets never block."""
 
     def setsockopt(self, level: int, option: int, value: int | bytes) -> None:
-        self._options[level, option] = value
+        options.check_option((level, option), self._kernel.findings)
+        if isinstance(value, bytes) and (level, option) in options.DEFAULTS:
+            value = int.from_bytes(value, sys.byteorder)
+        self.set_options({(level, option): value})
+
+    def set_options(self, values: Mapping[options.Option, int | bytes]) -> None:
+        self.options.update(values)
 
     def getsockopt(self, level: int, option: int, *_: int) -> int | bytes:
-        return self._options.get((level, option), 0)
+        return self.options.get((level, option), 0)
 
     def close(self) -> None:
         self.is_closed = True
@@ -161,10 +169,13 @@ class ConnectedSocket(MemorySocket):
         self._in_flight: deque[tuple[float, bytes | _Flag]] = deque()
         """The segments that were sent, with their times of arrival. A timer runs while there are any."""
         self._retransmissions = 0
-        self._window = WINDOW_BYTES
+        self._last_heard = kernel.loop.time()
+        self._first_loss = 0.0
+        self._keepalive: asyncio.TimerHandle | None = None
+        self.window = WINDOW_BYTES
         self._has_sent_fin = False
         self._has_received_fin = False
-        self._is_broken = False
+        self.is_broken = False
         self._error = 0
         """The error that the next call raises, like SO_ERROR."""
         self._is_reply_pending = False
@@ -175,14 +186,16 @@ class ConnectedSocket(MemorySocket):
         return self._peer_address
 
     def is_readable(self) -> bool:
-        return bool(self._received) or self._has_received_fin or self._is_broken
+        return bool(self._received) or self._has_received_fin or self.is_broken
 
     def is_writable(self) -> bool:
-        return self._window > 0 or self._is_broken
+        return self.window > 0 or self.is_broken
 
-    def recv(self, size: int) -> bytes:
+    def recv(self, size: int, flags: int = 0) -> bytes:
         if self._received:
             data = b"".join(self._received)
+            if flags and flags & socket.MSG_PEEK:
+                return data[:size]
             self._received.clear()
             if len(data) > size:
                 self._received.append(data[size:])
@@ -201,12 +214,12 @@ class ConnectedSocket(MemorySocket):
         return len(data)
 
     def send(self, data: bytes | bytearray | memoryview) -> int:
-        if self._is_broken or self._has_sent_fin:
+        if self.is_broken or self._has_sent_fin:
             raise self._take_error()
-        if not self._window:
+        if not self.window:
             raise BlockingIOError
-        segment = bytes(data[: self._window])[: self._window]  # a view's items may be wider than a byte
-        self._window -= len(segment)
+        segment = bytes(data[: self.window])[: self.window]  # a view's items may be wider than a byte
+        self.window -= len(segment)
         self._is_reply_pending = not self._is_server
         self._transmit(segment)
         return len(segment)
@@ -214,7 +227,7 @@ class ConnectedSocket(MemorySocket):
     def sendmsg(self, buffers: Iterable[bytes | memoryview]) -> int:
         data = bytearray()
         for each in buffers:
-            data += each[: max(self._window - len(data), 0)]
+            data += each[: max(self.window - len(data), 0)]
         return self.send(data)
 
     def shutdown(self, how: int) -> None:
@@ -228,6 +241,7 @@ class ConnectedSocket(MemorySocket):
         if self.is_closed:
             return
         host = self.process.host
+        self._stop_keepalive()
         if self._received:
             self.reset(f"{host} closed the connection with unread data")
         elif _is_zero_linger(self.getsockopt(socket.SOL_SOCKET, socket.SO_LINGER)):
@@ -242,7 +256,7 @@ class ConnectedSocket(MemorySocket):
     def close_with_process(self, *, is_killed: bool) -> None:
         host = self.process.host
         if not host.has_power:
-            self._is_broken = True
+            self.is_broken = True
             self._close_reason = f"node {host.node} has restarted"
             if self._is_server and self._is_reply_pending:
                 self._path.report(f"no reply will come, because node {host.node} is down")
@@ -256,13 +270,13 @@ class ConnectedSocket(MemorySocket):
         """Closes the socket, so that its peer gets a reset. ``reason`` goes into the timeline."""
         if not self._is_finished:
             self._close_reason = reason
-            self._is_broken = True
+            self.is_broken = True
             self._transmit(_Flag.RST)
         super().close()
 
     @property
     def _is_finished(self) -> bool:
-        return self._is_broken or (self._has_sent_fin and self._has_received_fin)
+        return self.is_broken or (self._has_sent_fin and self._has_received_fin)
 
     def _take_error(self) -> OSError:
         number = self._error or errno.EPIPE
@@ -272,11 +286,60 @@ class ConnectedSocket(MemorySocket):
     def _fail(self, error: int, problem: str) -> None:
         if self._is_finished or self.is_closed:
             return
-        self._is_broken = True
+        self.is_broken = True
         self._error = error
         self._path.report(problem)
         self.reader.schedule()
         self.writer.schedule()
+
+    # Keepalive
+
+    def set_options(self, values: Mapping[options.Option, int | bytes]) -> None:
+        super().set_options(values)
+        if not values.keys().isdisjoint(options.DEFAULTS):
+            self._stop_keepalive()
+            # A probe within a host can't be lost, and its timer would hide a deadlock.
+            if self.options[options.KEEPALIVE] and self._peer.process.host is not self.process.host:
+                self._probe_at(self._last_heard + int(self.options[options.KEEP_IDLE]), 0)
+
+    def _stop_keepalive(self) -> None:
+        if self._keepalive is not None:
+            self._keepalive.cancel()
+
+    def _probe_at(self, time: float, lost: int) -> None:
+        self._keepalive = self._kernel.loop.call_at(
+            time, self._probe, time, lost, context=self._kernel.context
+        )
+
+    def _probe(self, now: float, lost: int) -> None:
+        """``lost`` is the number of earlier probes without a response."""
+        if self.is_closed or self._is_finished:
+            return
+        idle = max(int(self.options[options.KEEP_IDLE]), 1)
+        if self._in_flight:  # then retransmissions decide
+            self._last_heard = now
+        if now < self._last_heard + idle:
+            self._probe_at(self._last_heard + idle, 0)
+            return
+        is_exhausted = lost >= int(self.options[options.KEEP_COUNT])
+        if self._user_timeout:
+            is_exhausted = now >= self._last_heard + self._user_timeout
+        if lost and is_exhausted:
+            self._fail(errno.ETIMEDOUT, f"timed out, because {lost} keepalive probes were lost")
+            return
+        try:
+            self._path.get_delay(self.process.host, self._peer.process.host)
+        except PacketLostError:
+            self._probe_at(now + int(self.options[options.KEEP_INTERVAL]), lost + 1)
+            return
+        if self._peer.is_broken:
+            self._fail(errno.ECONNRESET, "reset, because a keepalive probe found that the peer is gone")
+        self._last_heard = now
+        self._probe_at(now + idle, 0)
+
+    @property
+    def _user_timeout(self) -> float:
+        return int(self.options[options.USER_TIMEOUT]) / 1000
 
     # The wire
 
@@ -299,17 +362,22 @@ class ConnectedSocket(MemorySocket):
             self._retransmit(now, str(loss))
             return
         self._retransmissions = 0
+        self._last_heard = peer._last_heard = now  # noqa: SLF001  # the same class
         while in_flight and in_flight[0][0] <= now:
             peer.receive_segment(in_flight.popleft()[1], self._close_reason)
         if in_flight:
             self._deliver_at(in_flight[0][0])
-        peer.reader.run()
+        peer.reader.schedule()
 
     def _deliver_at(self, time: float) -> None:
         self._kernel.loop.call_at(time, self._deliver, time, context=self._kernel.context)
 
     def _retransmit(self, now: float, reason: str) -> None:
-        if self._retransmissions > _MAX_RETRANSMISSIONS or not self.process.host.has_power:
+        if not self._retransmissions:
+            self._first_loss = now
+        deadline = self._first_loss + (self._user_timeout or math.inf)
+        is_exhausted = now >= deadline if self._user_timeout else self._retransmissions > _MAX_RETRANSMISSIONS
+        if is_exhausted or not self.process.host.has_power:
             self._in_flight.clear()
             self._retransmissions = 0
             self._fail(errno.ETIMEDOUT, f"timed out, because {reason}")
@@ -318,7 +386,7 @@ class ConnectedSocket(MemorySocket):
             self._path.report(f"data is lost, because {reason}")
         wait = min(_FIRST_RETRANSMISSION_SECONDS * 2**self._retransmissions, _MAX_RETRANSMISSION_SECONDS)
         self._retransmissions += 1
-        self._deliver_at(now + wait)
+        self._deliver_at(min(now + wait, deadline))
 
     def receive_segment(self, segment: bytes | _Flag, reset_reason: str) -> None:
         if not isinstance(segment, bytes):
@@ -327,17 +395,17 @@ class ConnectedSocket(MemorySocket):
             else:
                 error = errno.EPIPE if self._has_received_fin else errno.ECONNRESET
                 self._fail(error, f"reset, because {reset_reason}")
-        elif self.is_closed or self._is_broken:
-            if self._is_server and not self._is_broken:
+        elif self.is_closed or self.is_broken:
+            if self._is_server and not self.is_broken:
                 self._path.report(f"data arrived after {self._close_reason}")
-            self._is_broken = True
+            self.is_broken = True
             self._transmit(_Flag.RST)
         else:
             self._received.append(segment)
             self._is_reply_pending = self._is_server
 
     def open_window(self, size: int) -> None:
-        self._window += size
+        self.window += size
         if self.writer.callback is not None:
             self.writer.schedule()
 
@@ -366,6 +434,7 @@ class ListeningSocket(MemorySocket):
         return bool(self._backlog)
 
     def enqueue(self, connection: ConnectedSocket) -> None:
+        connection.set_options(self.options)
         self._backlog.append(connection)
         self.reader.schedule()
 

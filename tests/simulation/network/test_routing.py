@@ -171,3 +171,25 @@ async def test_an_egress_policy_applies_to_dns_and_to_the_endpoint_of_a_service(
         await start_in("client", call("web"))
     await add_policy(kube_cluster, "client", egress=[*rules, {"ports": [{"protocol": "UDP", "port": 53}]}])
     assert await start_in("client", call("web")) == "web"
+
+
+async def greet_on_own_port(pod):
+    def greet(_, writer):
+        writer.write(f"{pod.name}\n".encode())
+        writers.append(writer)
+
+    writers = []
+    await (await asyncio.start_server(greet, pod.host, int(pod.args[0]))).serve_forever()
+
+
+@pytest.mark.kube_simulation(seeds=1, programs={"agent": greet_on_own_port})
+async def test_pods_with_the_host_network_share_the_address_of_their_node(kube_cluster):
+    for name, port in {"metrics": "9100", "logs": "5140"}.items():
+        container = {"args": [port], "ports": []}
+        ip = await add_pod(kube_cluster, name, image="agent", container=container, hostNetwork=True)
+    assert [await call(ip, 9100), await call(ip, 5140)] == ["metrics", "logs"]
+    with kube_cluster.faults.partition("app=logs"):
+        assert [await call(ip, 9100), await call(ip, 5140)] == ["metrics", "timeout"]
+    await kube_cluster.client.delete("pod/logs")
+    await asyncio.sleep(5)
+    assert await call(ip, 9100) == "metrics"

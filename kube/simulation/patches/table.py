@@ -1,0 +1,119 @@
+"""Everything that is replaced during a run.
+
+A row has an owner, which is a module or ``module:attribute``, the names to replace in it, and their replacement. It
+applies from the moment when its module is imported. Names that a platform or version lacks are skipped.
+"""
+
+from typing import Any, Final, NamedTuple
+
+from kube.simulation.patches import (
+    clocks,
+    locks,
+    modules,
+    outside,
+    polling,
+    process,
+    randomness,
+    sockets,
+    sqlite,
+    threads,
+)
+from kube.simulation.patches.outside import refuse, warn_of_native_client
+
+
+class Row(NamedTuple):
+    owner: str
+    names: str
+    replacement: Any
+    is_unconditional: bool = False
+    """Whether it applies in all threads, and with ``patch=False``. Such a replacement only observes."""
+
+
+CONTEXT_MANAGERS: Final = (clocks.replace_wall_clock, process.replace_environment)
+
+TABLE: Final = (
+    Row("_pytest.outcomes:OutcomeException", "__init__", outside.record_outcome, is_unconditional=True),
+    Row("_pytest.outcomes:Exit", "__init__", outside.record_outcome, is_unconditional=True),
+    # Clocks
+    Row("time", "monotonic perf_counter", clocks.read_seconds),
+    Row("time", "monotonic_ns perf_counter_ns", clocks.read_nanoseconds),
+    Row("time", "clock_gettime", clocks.read_clock_seconds),
+    Row("time", "clock_gettime_ns", clocks.read_clock_nanoseconds),
+    Row("time", "sleep", clocks.sleep),
+    # Randomness. The other functions of random, uuid and secrets call these.
+    Row("os", "urandom", randomness.read_entropy),
+    Row("random", "random getrandbits gauss seed getstate setstate", randomness.call_own_generator),
+    Row("random:_inst", "random getrandbits", randomness.call_own_generator),
+    Row("random:Random", "seed", randomness.seed_generator),
+    Row("tempfile:_RandomNameSequence", "__next__", outside.call_real),  # the disk is shared with other runs
+    # Processes
+    Row("importlib._bootstrap", "_find_and_load", modules.load_module),
+    Row("os", "putenv unsetenv", process.do_nothing),
+    Row("socket", "gethostname", process.get_hostname),
+    Row("os", "uname", process.get_uname),
+    Row("platform", "uname", process.get_platform_uname),
+    Row("asyncio", "all_tasks", process.list_tasks),
+    Row("signal", "signal", process.set_signal_handler),
+    Row("signal", "getsignal", process.get_signal_handler),
+    Row("signal", "raise_signal", process.raise_signal),
+    Row("signal", "alarm setitimer", process.refuse_alarm),
+    Row("os", "kill", process.kill),
+    Row("os", "_exit abort", process.exit_immediately),
+    Row("atexit", "register", process.register_exit_function),
+    Row("atexit", "unregister", process.unregister_exit_function),
+    # Threads
+    Row("threading", "Lock _allocate_lock _CRLock", locks.create_lock),
+    Row("queue", "SimpleQueue", locks.create_simple_queue),
+    Row("threading:Thread", "start", threads.start_thread),
+    Row("threading:Thread", "join", threads.join_thread),
+    Row("concurrent.futures.thread:ThreadPoolExecutor", "submit", threads.submit),
+    Row("concurrent.futures.thread:ThreadPoolExecutor", "shutdown", threads.shut_down),
+    Row("concurrent.futures:Future", "result exception", threads.retrieve_outcome),
+    Row("anyio.lowlevel:RunVar", "_current_vars", threads.get_anyio_variables),
+    Row("anyio._backends._asyncio", "find_root_task", threads.find_anyio_root_task),
+    Row("sqlite3.dbapi2", "connect", sqlite.connect),
+    # Blocking sockets
+    Row("socket", "getaddrinfo", sockets.get_address_info),
+    Row("socket", "gethostbyname", sockets.get_host_by_name),
+    Row("socket", "gethostbyname_ex gethostbyaddr", sockets.get_host_entry),
+    Row("socket", "getnameinfo", sockets.get_name_info),
+    Row("socket", "socketpair", outside.call_real),  # on Windows, it binds and connects
+    Row("socket:socket", "connect", sockets.connect),
+    Row("socket:socket", "connect_ex", sockets.connect_with_status),
+    Row("socket:socket", "bind", sockets.bind),
+    Row("socket:socket", "listen", sockets.listen),
+    Row("socket:socket", "accept", sockets.accept),
+    Row("socket:socket", "recv", sockets.receive),
+    Row("socket:socket", "recv_into", sockets.receive_into),
+    Row("socket:socket", "send", sockets.send),
+    Row("socket:socket", "sendall", sockets.send_all),
+    Row("socket:socket", "sendto", sockets.send_datagram),
+    Row("socket:socket", "sendmsg", sockets.send_message),
+    Row("socket:socket", "setsockopt", sockets.set_option),
+    Row("socket:socket", "getsockname getpeername shutdown", sockets.call_stand_in),
+    Row("socket:socket", "_real_close", sockets.close),
+    Row("socket:socket", "dup detach sendfile recvfrom recvmsg", sockets.refuse_descriptor_use),
+    Row("ssl:SSLContext", "wrap_socket", sockets.refuse_tls),
+    Row("select", "select", polling.select_files),
+    Row("select", "poll", polling.Poll),
+    Row("selectors:DefaultSelector", "select", polling.select_keys),
+    # What leaves the simulation
+    Row("subprocess:Popen", "__init__", outside.start_subprocess),
+    Row("subprocess:Popen", "wait communicate", outside.call_real),
+    Row("os", "system", outside.start_subprocess),
+    Row("os", "fork execv execve", refuse("fork or exec", "use a thread")),
+    Row("multiprocessing.process:BaseProcess", "start", refuse("multiprocessing", "use a thread")),
+    Row("asyncio:BaseEventLoop", "run_forever", outside.run_event_loop),
+    Row("uvloop:Loop", "run_forever", outside.run_event_loop),
+    Row("psycopg", "connect", warn_of_native_client("psycopg", "asyncpg or pg8000")),
+    Row("psycopg:Connection", "connect", warn_of_native_client("psycopg", "asyncpg or pg8000")),
+    Row("psycopg:AsyncConnection", "connect", refuse("psycopg's AsyncConnection", "use asyncpg")),
+    Row("psycopg2", "connect", warn_of_native_client("psycopg2", "asyncpg or pg8000")),
+    Row("MySQLdb.connections:Connection", "__init__", warn_of_native_client("mysqlclient", "PyMySQL")),
+    Row("grpc", "insecure_channel secure_channel server", warn_of_native_client("grpcio", "grpclib")),
+    Row("grpc.aio", "insecure_channel secure_channel server", warn_of_native_client("grpcio", "grpclib")),
+    Row("confluent_kafka", "Producer Consumer", warn_of_native_client("confluent-kafka", "aiokafka")),
+    Row("pycurl", "Curl", warn_of_native_client("PycURL", "httpx")),
+    Row("zmq:Socket", "connect bind", warn_of_native_client("PyZMQ", "asyncio's streams")),
+    Row("pycares:Channel", "__init__", warn_of_native_client("aiodns", "aiohttp.ThreadedResolver")),
+)

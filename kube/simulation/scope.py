@@ -1,0 +1,46 @@
+"""Tells the code that takes part in a simulation from the code that does not."""
+
+import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import CodeType
+from typing import Any, Final
+
+_LIBRARY_PREFIXES: Final = (
+    "<frozen ",
+    f"{Path(os.__file__).parent}{os.sep}",
+    f"{Path(__file__).parents[1]}{os.sep}",
+)
+
+
+class _Scope(threading.local):
+    loop: Any = None
+    """The ``PatchedLoop`` that this thread belongs to. While it is None, every patch calls the real function."""
+    thread: Any = None
+    """The ``SimulatedThread``, or None in the loop's own thread."""
+
+
+SCOPE: Final = _Scope()
+
+
+@contextmanager
+def use_real_functions() -> Iterator[None]:
+    """Turns the patches off for this thread. Virtual time stands still, however long the block takes."""
+    loop = SCOPE.loop
+    if loop is None:
+        yield
+        return
+    SCOPE.loop = None
+    loop.scheduler.is_in_real_call = True
+    try:
+        yield
+    finally:
+        loop.scheduler.is_in_real_call = False
+        SCOPE.loop = loop
+
+
+def is_user_code(code: CodeType) -> bool:
+    """Returns whether the code is from neither the standard library nor an installed package."""
+    return "-packages" not in code.co_filename and not code.co_filename.startswith(_LIBRARY_PREFIXES)

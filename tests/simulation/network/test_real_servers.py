@@ -1,0 +1,106 @@
+import asyncio
+import socket
+import socketserver
+import threading
+import time
+from contextlib import suppress
+
+import pytest
+
+from kube import ImageRule
+from kube.simulation.network import real_servers
+from tests.simulation.network.pods import add_pod, add_service, get_timeline, now
+from tests.simulation.patches.runs import simulate
+
+pytestmark = pytest.mark.long
+
+
+class SlowEcho(socketserver.StreamRequestHandler):
+    def handle(self):
+        with suppress(ConnectionError):
+            time.sleep(0.3)
+            self.wfile.write(b"hello\n")
+            for line in self.rfile:
+                time.sleep(0.3)
+                if line == b"wait\n":
+                    self.server.barrier.wait(60)
+                self.wfile.write(line)
+
+
+@pytest.fixture
+def address(monkeypatch):
+    monkeypatch.setattr(real_servers, "STANDSTILL_SECONDS", 120)
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), SlowEcho) as server:
+        server.barrier = threading.Barrier(2)
+        threading.Thread(target=server.serve_forever, args=[0.05]).start()
+        yield server.server_address
+        server.shutdown()
+
+
+def run_with_server(address, test):
+    async def prepare(kube_cluster):
+        await add_pod(kube_cluster, "db", image="db")
+        await add_service(kube_cluster, "db")
+        await test(kube_cluster)
+
+    simulate(prepare, programs=[ImageRule(image="db", address="{}:{}".format(*address))])
+
+
+async def connect():
+    streams = await asyncio.open_connection("db", 80)
+    assert await streams[0].readline() == b"hello\n"
+    return streams
+
+
+async def echo(streams, line=b"x\n"):
+    streams[1].write(line)
+    assert await streams[0].readexactly(len(line)) == line
+
+
+def test_a_slow_server_causes_no_virtual_timeout(address):
+    async def test(_):
+        async with asyncio.timeout(0.1):
+            streams = await connect()
+            await echo(streams)
+
+    run_with_server(address, test)
+
+
+def test_faults_apply_to_a_real_server(address):
+    async def test(cluster):
+        streams = await connect()
+        start = now()
+        with cluster.faults.delay_traffic("1s", "app=db"):
+            await echo(streams)
+        assert 2 < now() - start < 2.1
+        with cluster.faults.partition("app=db"), pytest.raises(TimeoutError):
+            await asyncio.wait_for(echo(streams), 10)
+        assert await streams[0].readline() == b"x\n"
+        await cluster.client.delete("pod/db")
+        with pytest.raises(ConnectionResetError):
+            await streams[0].read()
+
+    run_with_server(address, test)
+
+
+def test_a_server_may_wait_for_another_client_and_for_more_than_a_window(address, monkeypatch):
+    async def test(_):
+        first, second = await connect(), await connect()
+        waiting = asyncio.create_task(echo(first, b"wait\n"))
+        await asyncio.sleep(0.1)
+        await asyncio.gather(waiting, echo(second, b"wait\n"))
+        await echo(first, bytes(10**6) + b"\n")
+
+    monkeypatch.setattr(real_servers, "STANDSTILL_SECONDS", 0.5)
+    run_with_server(address, test)
+
+
+def test_a_server_that_does_not_run_is_named():
+    async def test(_):
+        with pytest.raises(ConnectionRefusedError):
+            await connect()
+        assert "start the real server at 127.0.0.1:" in get_timeline()
+
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        run_with_server(unused.getsockname(), test)

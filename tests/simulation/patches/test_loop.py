@@ -1,0 +1,39 @@
+import asyncio
+import random
+import time
+
+import pytest
+
+from tests.simulation.patches.runs import simulate, simulation
+
+
+@pytest.mark.parametrize(("gap", "outcomes"), [(0.0002, {False, True}), (0.002, {False})])
+def test_only_a_close_timer_can_overtake_the_work_of_an_earlier_one(gap, outcomes):
+    async def test():
+        fired = []
+        asyncio.get_running_loop().call_later(1 + gap, fired.append, True)
+        await asyncio.sleep(1)
+        await asyncio.sleep(0)
+        return bool(fired)
+
+    assert {simulate(test, seed) for seed in range(10)} == outcomes
+
+
+@simulation
+async def test_sleeps_keep_their_exact_length_among_close_events():
+    async def sleep():
+        for _ in range(100):
+            start, seconds = time.monotonic(), random.uniform(0, 0.005)
+            await asyncio.sleep(seconds)
+            assert time.monotonic() == start + seconds
+            await asyncio.sleep(0)
+
+    await asyncio.gather(*[sleep() for _ in range(20)])
+
+
+@simulation
+async def test_code_that_polls_sees_time_pass():
+    sleeper = asyncio.create_task(asyncio.sleep(2))
+    while not sleeper.done():
+        await asyncio.sleep(0)
+    assert 2 <= time.monotonic() < 2.01

@@ -1,0 +1,87 @@
+import asyncio
+import multiprocessing
+import socket
+import ssl
+import subprocess
+import sys
+from contextlib import closing, suppress
+
+import pytest
+
+from kube.simulation.loop import UnsupportedIOError
+from tests.simulation.patches.runs import Container, simulate
+
+
+def catch_in_container(action, **settings):
+    async def main():
+        with suppress(BaseException):
+            await action()
+
+    simulate(lambda: Container(main), **settings)
+
+
+def set_receive_low_water_mark():
+    with socket.socket() as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 10)
+
+
+def start_tls():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as client,
+    ):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(client, server_hostname="web")
+
+
+def run_second_loop():
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.call_soon(loop.stop)
+        loop.run_forever()
+
+
+REFUSALS = {
+    "create_datagram_endpoint": lambda: asyncio.get_running_loop().create_datagram_endpoint(None),
+    "subprocess_exec": lambda: asyncio.create_subprocess_exec(sys.executable, "-V"),
+    "multiprocessing": lambda: multiprocessing.Process().start(),
+    "SO_RCVLOWAT": set_receive_low_water_mark,
+    "TLS on a blocking socket": start_tls,
+    "a second event loop": lambda: asyncio.to_thread(run_second_loop),
+}
+
+
+@pytest.mark.parametrize("name", REFUSALS)
+def test_a_refusal_fails_the_test_although_a_container_caught_it(name):
+    with pytest.raises(UnsupportedIOError, match=f"{name} does not work.*on real time.*\n.*container web"):
+        catch_in_container(REFUSALS[name])
+
+
+def test_without_patches_a_caught_refusal_of_a_thread_fails_the_test():
+    with pytest.raises(UnsupportedIOError, match="Pass patch=True"):
+        catch_in_container(lambda: asyncio.to_thread(int), patch=False)
+
+
+@pytest.mark.parametrize("patch", [False, True])
+def test_pytest_fail_fails_the_test_although_a_container_caught_it(patch):
+    with pytest.raises(pytest.fail.Exception, match="two leaders"):
+        catch_in_container(lambda: pytest.fail("two leaders"), patch=patch)
+
+
+def test_a_subprocess_runs_on_real_time_with_a_warning():
+    async def main():
+        subprocess.run([sys.executable, "-S", "-c", ""], timeout=300, check=True)
+
+    with pytest.warns(RuntimeWarning, match="has started a subprocess"):
+        simulate(lambda: Container(main))
+
+
+def test_a_library_that_connects_from_c_gets_a_warning():
+    async def test():
+        import grpc
+
+        grpc.insecure_channel(f"127.0.0.1:{server.getsockname()[1]}").close()
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        pytest.warns(RuntimeWarning, match="grpcio.*grpclib"),
+    ):
+        simulate(test)

@@ -1,0 +1,172 @@
+import _thread
+import asyncio
+import queue
+import sqlite3
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import anyio
+import pytest
+
+from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.patches import scheduler
+from tests.simulation.patches.runs import Container, simulate, simulation
+
+LOCKS = {"Lock": threading.Lock(), "RLock": threading.RLock(), "Condition": threading.Condition()}
+EXECUTOR = ThreadPoolExecutor(1)
+QUEUE = queue.Queue()
+
+
+def test_the_seed_decides_the_order_of_threads():
+    async def test():
+        def work(number):
+            time.sleep(1)
+            order.append(number)
+
+        order = []
+        await asyncio.gather(*[asyncio.to_thread(work, number) for number in range(8)])
+        assert time.monotonic() == 1
+        return order
+
+    assert simulate(test, 1) == simulate(test, 1) != simulate(test, 2)
+
+
+@simulation
+@pytest.mark.parametrize("kind", LOCKS)
+async def test_a_lock_from_an_import_excludes_on_virtual_time(kind):
+    def work():
+        with LOCKS[kind]:
+            time.sleep(10)
+
+    await asyncio.gather(*[asyncio.to_thread(work) for _ in range(3)])
+    assert time.monotonic() == 30
+
+
+@simulation
+async def test_a_queue_from_an_import_waits_on_virtual_time():
+    threading.Timer(90, QUEUE.put, ["late"]).start()
+    with pytest.raises(queue.Empty):
+        await asyncio.to_thread(QUEUE.get, timeout=60)
+    assert (QUEUE.get(), time.monotonic()) == ("late", 90)
+
+
+@simulation
+async def test_a_global_executor_has_its_own_workers_in_each_container_and_seed():
+    async def main():
+        with EXECUTOR:
+            list(EXECUTOR.map(time.sleep, [10, 10]))
+
+    await asyncio.gather(Container(main), Container(main))
+    assert time.monotonic() == 20
+
+
+@simulation
+async def test_anyio_has_its_own_workers_and_limit_in_each_container():
+    async def main():
+        anyio.to_thread.current_default_thread_limiter().total_tokens = 1
+        await asyncio.gather(*[anyio.to_thread.run_sync(time.sleep, 10) for _ in range(2)])
+
+    killed, survivor = Container(main), Container(main)
+    await asyncio.sleep(5)
+    killed.kill()
+    assert (await survivor, time.monotonic()) == (0, 20)
+
+
+@pytest.mark.parametrize("is_in_thread", [False, True])
+def test_a_kill_freezes_blocked_code_until_the_run_is_over(is_in_thread):
+    def work():
+        try:
+            while True:
+                steps.append(time.monotonic())
+                time.sleep(2)
+        finally:
+            steps.append("unwound")
+
+    async def main():
+        await asyncio.to_thread(work) if is_in_thread else work()
+
+    async def test():
+        container = Container(main)
+        await asyncio.sleep(3)
+        container.kill()
+        await asyncio.sleep(60)
+        assert steps == [0, 2]
+
+    steps, threads = [], set(threading.enumerate())
+    simulate(test)
+    assert steps == [0, 2, "unwound"]
+    assert set(threading.enumerate()) <= threads
+
+
+def write(path, seconds, **options):
+    with closing(sqlite3.connect(path / "db", **options)) as database, database:
+        database.execute("PRAGMA synchronous = OFF")
+        database.execute("CREATE TABLE IF NOT EXISTS t (a)")
+        database.execute("INSERT INTO t VALUES (1)")
+        time.sleep(seconds)
+        return database.execute("SELECT count(*) FROM t").fetchone()[0]
+
+
+@simulation
+async def test_a_second_sqlite_writer_waits_until_its_timeout(tmp_path):
+    first = asyncio.create_task(asyncio.to_thread(write, tmp_path, 2))
+    await asyncio.sleep(0.1)
+    with pytest.raises(sqlite3.OperationalError, match="locked"):
+        await asyncio.to_thread(write, tmp_path, 0, timeout=1)
+    assert time.monotonic() > 1
+    assert (await asyncio.to_thread(write, tmp_path, 0), await first) == (2, 1)
+
+
+@simulation
+async def test_a_kill_rolls_a_sqlite_transaction_back(tmp_path):
+    container = Container(lambda: asyncio.to_thread(write, tmp_path, 100))
+    await asyncio.sleep(1)
+    container.kill()
+    assert write(tmp_path, 0) == 1
+
+
+@simulation
+async def test_sqlite_still_refuses_another_thread():
+    with closing(sqlite3.connect(":memory:")) as database, pytest.raises(sqlite3.ProgrammingError):
+        await asyncio.to_thread(database.execute, "SELECT 1")
+
+
+@pytest.mark.parametrize("kind", ["blocks", "spins"])
+def test_a_thread_that_waits_unseen_fails_the_test_with_its_stack(monkeypatch, kind):
+    def wait_unseen():
+        while not acquire(kind == "blocks"):
+            pass
+
+    monkeypatch.setattr(scheduler, "CHECK_SECONDS", 0.05)
+    monkeypatch.setattr(scheduler, "MAX_BUSY_SECONDS", 0.2)
+    acquire = _thread.allocate_lock().acquire
+    acquire()
+    with pytest.raises(UnsupportedIOError, match=r"(?s)of container web is stuck.*in wait_unseen"):
+        simulate(lambda: Container(lambda: asyncio.to_thread(wait_unseen)))
+    acquire.__self__.release()
+
+
+def test_a_loop_that_waits_unseen_for_a_thread_fails_the_test(monkeypatch):
+    def hold(lock):
+        with lock:
+            time.sleep(10)
+
+    async def test():
+        lock = _thread.allocate_lock()
+        threading.Thread(target=hold, args=(lock,)).start()
+        await asyncio.sleep(1)
+        lock.acquire()
+
+    monkeypatch.setattr(scheduler, "CHECK_SECONDS", 0.05)
+    with pytest.raises(UnsupportedIOError, match="the event loop is stuck"):
+        simulate(test)
+
+
+def test_a_test_that_blocks_forever_times_out():
+    async def test():
+        threading.Event().wait()
+
+    with pytest.raises(TimeoutError, match="still waiting"):
+        simulate(test)
