@@ -53,6 +53,15 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
+@pytest.fixture(autouse=True, scope="module")
+def _freeze_again():
+    """A simulation with patches unfreezes those objects, which would slow down all later collections."""
+    yield
+    if gc.get_freeze_count() < 1000:
+        gc.collect()
+        gc.freeze()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(
     collector: pytest.Collector,

@@ -28,9 +28,13 @@ def import_source(place: str) -> ModuleType:
         raise SourceError(f"can't import {place}: {where}{type(error).__name__}: {error}{hint}") from error
 
 
-def _run_file(path: Path) -> ModuleType:
+def build_module_name(path: Path) -> str:
     # The file's own name may be taken, as that of operator.py or types.py is.
-    name = f"_crd_source_{path.resolve()}".replace(".", "_")
+    return f"_crd_source_{path.resolve()}".replace(".", "_")
+
+
+def _run_file(path: Path) -> ModuleType:
+    name = build_module_name(path)
     if name not in sys.modules:
         module = sys.modules[name] = ModuleType(name)
         module.__file__, module.__package__ = str(path), ""

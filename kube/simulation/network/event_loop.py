@@ -5,10 +5,11 @@ import itertools
 import socket
 import weakref
 from asyncio import constants, selector_events, sslproto, trsock
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import ExitStack, suppress
 from contextvars import Context, copy_context
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kube.base.on_demand import LazyModule
@@ -112,6 +113,10 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
     def create_pod_network(self, *arguments: Any) -> "pods.VirtualPodNetwork":
         """Called by a ``Cluster`` with programs, which is in a lower layer and can't import this package."""
         return pods.VirtualPodNetwork(self.network, *arguments)
+
+    def isolate_modules(self, argv: Sequence[str], directory: Path) -> None:  # noqa: ARG002  # for subclasses
+        """From now on, the current container imports the modules of the application ``argv[0]`` for itself."""
+        raise self.findings.refuse(f"importing {argv[0]} for each container", "pass patch=True")
 
     def create_future(self) -> asyncio.Future[Any]:
         return _Future(loop=self) if self._has_network else asyncio.Future(loop=self)

@@ -1,12 +1,16 @@
 """Puts the pods of a cluster on the in-memory network, where their addresses and ports are those of a container."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
 
 from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams
@@ -15,9 +19,21 @@ from kube.cri.programs.network import Backend, PodNetwork
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.kubelet.containers.network import kernel_hostname
+from kube.sdk.programs.entry_point import load_entry_point
+from kube.sdk.programs.program import PodProgram
+from kube.simulation.network.findings import REAL_TIME_ADVICE
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.router import ClusterRouter
 from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
+
+
+def _run_container(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
+    CURRENT_PROCESS.get().environment = pod.environment
+    if rule.run is not None:
+        return rule.run(pod)
+    loop: Any = asyncio.get_running_loop()
+    loop.isolate_modules([rule.app.rpartition(":")[0], *pod.args], Path(rule.directory).absolute())
+    return load_entry_point(rule.app)(pod)
 
 
 class VirtualPodNetwork(PodNetwork):
@@ -58,11 +74,17 @@ class VirtualPodNetwork(PodNetwork):
             self._stack.timeline.record(f"node {host.node} lost power, and with it pod {host}")
 
     def find_function(self, rule: ImageRule) -> PodFunction:
-        if rule.run is None:
-            raise RuntimeServiceError(
-                f"the rule for {rule.image} needs a process, which virtual time can't run"
+        if rule.host_image:
+            error = self._stack.findings.refuse(
+                f"the host image {rule.image}", f"leave out hostImage, or {REAL_TIME_ADVICE}"
             )
-        return rule.run
+            raise RuntimeServiceError(str(error))
+        if rule.venv:
+            self._stack.findings.warn(
+                f"The venv of {rule.image} has no effect on virtual time, where containers use the test's Python. "
+                "Install the application's libraries there, and leave out venv."
+            )
+        return partial(_run_container, rule)
 
     def create_process(self, pod: ProgramPod, container: str) -> Process:
         host = self._hosts[pod.uid]

@@ -13,16 +13,18 @@ from contextvars import Context, ContextVar, copy_context
 from dataclasses import dataclass
 from functools import partial
 from heapq import heappop
+from pathlib import Path
 from threading import get_ident
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from greenlet import getcurrent, greenlet
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
+from kube.simulation.patches.private_modules import PrivateModules
 from kube.simulation.patches.scheduler import RunEnded, Scheduler, SimulatedThread
-from kube.simulation.patches.state import PrivateModules, ProcessState
+from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
 
 T = TypeVar("T")
@@ -31,12 +33,23 @@ _CLOSE_SECONDS: Final = 0.001
 """A timer that is at most this far ahead may fire while the loop is still busy with an earlier event."""
 _POLLING_ITERATIONS: Final = 1000
 """After this many iterations without a pause, some code is polling, and each further one takes time."""
+_MIN_PROGRESS_SECONDS: Final = 1e-7
 _POLLING_READS: Final = 100_000
-"""The same for reads of the clock within one iteration."""
+"""After this many reads of the clock within one iteration, each further one takes time."""
 _DEFAULT_WORKERS: Final = 8
 """Python's default for four cores. The host's number would make a seed depend on the machine."""
 _IS_SYSTEM_WORK: Final = ContextVar("kube_system_work", default=False)
 """Marks what a kernel would do for a process even while that is blocked."""
+
+
+class Tunnel(Protocol):
+    """Leads from a real port on the loopback interface into the in-memory network."""
+
+    port: int
+
+    def copy_data(self) -> None: ...
+
+    def close(self) -> None: ...
 
 
 @dataclass(eq=False, slots=True)
@@ -52,15 +65,18 @@ class PatchedLoop(VirtualTimeLoop):
         self.cleanup = ExitStack()
         """Is closed after the last thread has ended."""
         self.scheduler = Scheduler(self.findings, lambda: self.turns)
-        self.fresh_modules = fresh_modules
+        self._fresh_modules = fresh_modules
         self.states: dict[Process | None, ProcessState] = {}
         self.before_wait: Callable[[], None] = lambda: None
         self.after_import: Callable[[str], None] = lambda _: None
         self.unretrieved: dict[Any, None] = {}
         """The futures of the test's own work in executors, until something asks for their outcome."""
+        self.tunnels: dict[Tunnel, None] = {}
         self._seed = seed
         self._rng = random.Random(f"loop {seed}")
         self._busy_iterations = 0
+        self._stalled_iterations = 0
+        self._last_progress = 0.0
         self._clock_reads = 0
         self._waiters: dict[_Waiter, None] = {}
         self._held: dict[object, list[CallbackHandle]] = {}
@@ -95,16 +111,20 @@ class PatchedLoop(VirtualTimeLoop):
             except Exception as error:  # noqa: BLE001  # the interpreter continues too
                 process.record_exception(error)
 
+    def isolate_modules(self, argv: Sequence[str], directory: Path) -> None:
+        self.get_state().modules = PrivateModules(argv, directory, self._fresh_modules)
+        self.activate_modules(get_process())
+
     def activate_modules(self, process: Process | None) -> None:
         state = self.states.get(process)
         modules = state.modules if state else None
         if modules is not self._modules:
             self._needs_admission = True
             if self._modules is not None:
-                self._modules.leave()
+                self._modules.swap()
             self._modules = modules
             if modules is not None:
-                modules.enter()
+                modules.swap()
 
     def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:
         if process := get_process():  # nothing sends signals to the test
@@ -163,8 +183,14 @@ class PatchedLoop(VirtualTimeLoop):
             self._busy_iterations = self._busy_iterations + 1 if due else 0
             # A task that a timer wakes must see that timer's time, so that a sleep has its exact length.
             may_take_time = bool(due) and not (timers and timers[0][0] <= self._now + RESOLUTION)
+            self._stalled_iterations += 1
+            if self._now > self._last_progress + _MIN_PROGRESS_SECONDS:
+                self._stalled_iterations = 0
+            elif self._stalled_iterations > 2 * _POLLING_ITERATIONS:  # a timer keeps setting itself for now
+                self._now += _CLOSE_SECONDS
+            self._last_progress = self._now
             super()._run_once()
-            if self._waiters:
+            if self._waiters or self.tunnels:
                 self._wake_waiters()
             if self._resumable or self._stopping:  # type: ignore[attr-defined]  # set by stop()
                 return
@@ -314,6 +340,8 @@ class PatchedLoop(VirtualTimeLoop):
         self.activate_modules(process)
 
     def _wake_waiters(self) -> None:
+        for tunnel in list(self.tunnels):
+            tunnel.copy_data()
         ready = [waiter for waiter in self._waiters if waiter.is_ready()]
         self._rng.shuffle(ready)
         for waiter in ready:
@@ -342,6 +370,8 @@ class PatchedLoop(VirtualTimeLoop):
                 self.run_until_complete(asyncio.sleep(_CLOSE_SECONDS))
             self.scheduler.unwind_threads()
             self.states.clear()
+            for tunnel in self.tunnels:
+                tunnel.close()
             super().close()
 
 

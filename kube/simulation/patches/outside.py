@@ -7,8 +7,8 @@ from contextvars import Context
 from typing import Any
 
 from kube.simulation.network.findings import REAL_TIME_ADVICE
+from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import get_loop, get_process
-from kube.simulation.patches.modules import IS_SHARED_IMPORT
 from kube.simulation.scope import SCOPE, use_real_functions
 
 
@@ -44,10 +44,13 @@ def start_subprocess(real: Any, /, *arguments: Any, **options: Any) -> Any:
     return call_real(real, *arguments, **options)
 
 
-def run_event_loop(real: Any, loop: Any) -> None:
-    if loop is not get_loop():
-        refuse("a second event loop", "use asyncio.run_coroutine_threadsafe with the first one")()
-    real(loop)
+def run_event_loop(real: Any, /, *arguments: Any, **options: Any) -> Any:
+    if get_loop().is_running():
+        for coroutine in filter(inspect.iscoroutine, arguments):
+            coroutine.close()
+        remedy = "name the coroutine function in the image's rule, use asyncio.run_coroutine_threadsafe in a thread"
+        refuse("a second event loop", remedy)()
+    return real(*arguments, **options)
 
 
 def record_outcome(real: Any, outcome: BaseException, *arguments: Any, **options: Any) -> None:

@@ -2,7 +2,9 @@
 
 import select
 import selectors
+import socket
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from kube.simulation.scope import SCOPE
@@ -18,13 +20,24 @@ def _get_descriptor(file: Any) -> int:
     return file if isinstance(file, int) else int(file.fileno())
 
 
+def _leads_to_tunnel(descriptor: int) -> bool:
+    if ports := [(each.port,) for each in SCOPE.loop.tunnels]:
+        with suppress(OSError):
+            sock = socket.SocketType(fileno=descriptor)
+            try:
+                return sock.getpeername()[1:] in ports
+            finally:
+                sock.detach()
+    return False
+
+
 def _wait(wanted: Mapping[int, int], timeout: float | None) -> dict[int, int] | None:
     """Takes and returns events by descriptor. Returns None at once if all descriptors are real."""
     loop = SCOPE.loop
     if loop is None:
         return None
     stand_ins = {sock.fileno(): each for sock, each in loop.stand_ins.items() if sock.fileno() in wanted}
-    if wanted and not stand_ins and -1 not in wanted:
+    if wanted and not stand_ins and -1 not in wanted and not any(map(_leads_to_tunnel, wanted)):
         return None
 
     def get_events(descriptor: int) -> int:

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any
 
 from kube.simulation.network.hosts import Process, find_process
+from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import create_system_context, get_loop, get_process
-from kube.simulation.patches.modules import IS_SHARED_IMPORT
 from kube.simulation.scope import SCOPE, use_real_functions
 
 

@@ -2,8 +2,8 @@
 
 from typing import Any
 
+from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import get_loop
-from kube.simulation.patches.modules import IS_SHARED_IMPORT
 
 
 def call_own_generator(real: Any, *arguments: Any, **options: Any) -> Any:
@@ -17,10 +17,10 @@ def read_entropy(real: Any, size: int) -> Any:
     # A shared module outlives the run, and so would a key that it makes at import.
     if IS_SHARED_IMPORT.get():
         return real(size)
-    return get_loop().get_state().entropy.randbytes(size)
+    return get_loop().get_state().draw_entropy(size, get_loop().time())
 
 
 def seed_generator(real: Any, generator: Any, a: Any = None, version: int = 2) -> None:
     if a is None and not IS_SHARED_IMPORT.get():
-        a = get_loop().get_state().entropy.getrandbits(128)
+        a = get_loop().get_state().draw_entropy(16, get_loop().time())
     real(generator, a, version)

@@ -15,8 +15,8 @@ from kube.simulation.network.event_loop import is_tcp
 from kube.simulation.network.findings import REAL_TIME_ADVICE
 from kube.simulation.network.options import check_option, read_options
 from kube.simulation.network.tcp import ConnectedSocket, build_os_error
+from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import get_loop
-from kube.simulation.patches.modules import IS_SHARED_IMPORT
 from kube.simulation.scope import SCOPE, use_real_functions
 
 _DONT_WAIT: Final[int] = getattr(socket, "MSG_DONTWAIT", 0)
@@ -65,24 +65,28 @@ def get_name_info(_: Any, address: Any, flags: int) -> tuple[str, str]:
 # Joining the network
 
 
-def _is_for_host(sock: socket.socket, address: Any) -> bool:
+def is_for_host(address: Any) -> bool:
     """Returns whether the address is local, and no server of the simulation has it."""
     if not isinstance(address, tuple):
         return True
     if not _resolve(address[0])[0].startswith("127."):
         return False
     host = get_loop().network.get_caller().host
-    return not (is_tcp(sock) and (address[1] in host.listeners or host.get_real_server()))
+    return not (address[1] in host.listeners or host.get_real_server())
 
 
 def _call_host(real: Any, sock: socket.socket, *arguments: Any) -> Any:
     with use_real_functions():
         result = real(sock, *arguments)
+    warn_of_host(arguments[-1])
+    return result
+
+
+def warn_of_host(address: object) -> None:
     get_loop().findings.warn(
-        f"A blocking socket has reached {arguments[-1]!r} on the real host, where virtual time and faults do not "
+        f"A blocking socket has reached {address} on the real host, where virtual time and faults do not "
         f"apply. Call it through a pod whose image rule has that address, or {REAL_TIME_ADVICE}."
     )
-    return result
 
 
 def _close_when_dropped(sock: socket.socket) -> None:
@@ -98,7 +102,7 @@ def _close_when_dropped(sock: socket.socket) -> None:
 
 def connect(real: Any, sock: socket.socket, address: Any) -> None:
     loop = get_loop()
-    if _is_for_host(sock, address):
+    if is_for_host(address):
         _call_host(real, sock, address)
         return
     if sock.gettimeout() == 0:
@@ -122,7 +126,7 @@ def connect_with_status(_: Any, sock: socket.socket, address: Any) -> int:
 
 
 def send_datagram(real: Any, sock: socket.socket, *arguments: Any) -> Any:
-    if not _is_for_host(sock, arguments[-1]):
+    if not is_for_host(arguments[-1]):
         raise get_loop().findings.refuse("sendto", f"the network has no UDP. Use TCP, or {REAL_TIME_ADVICE}")
     return _call_host(real, sock, *arguments)
 

@@ -37,3 +37,9 @@ async def test_code_that_polls_sees_time_pass():
     while not sleeper.done():
         await asyncio.sleep(0)
     assert 2 <= time.monotonic() < 2.01
+
+
+@simulation
+async def test_a_timer_that_keeps_setting_itself_for_now_sees_time_pass():
+    while time.monotonic() < 2:
+        await asyncio.sleep(1e-12)

@@ -1,0 +1,26 @@
+"""Follows the imports during a run."""
+
+from contextvars import ContextVar
+from typing import Any, Final
+
+from kube.simulation.patches.loop import get_loop
+
+IS_SHARED_IMPORT: Final = ContextVar("kube_shared_import", default=False)
+"""Whether a module is being imported that all containers and later runs will use. Only the first run does that."""
+
+
+def load_module(real: Any, name: str, *arguments: Any, **options: Any) -> Any:
+    __tracebackhide__ = True
+    loop = get_loop()
+    package = name.partition(".")[0]
+    for state in loop.states.values():
+        if state.modules is not None and package in state.modules.packages:
+            state.modules.names.add(name)
+    own = loop.get_state().modules
+    token = IS_SHARED_IMPORT.set(own is None or package not in own.packages)
+    try:
+        module = real(name, *arguments, **options)
+    finally:
+        IS_SHARED_IMPORT.reset(token)
+    loop.after_import(name)
+    return module

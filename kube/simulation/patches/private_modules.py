@@ -1,0 +1,65 @@
+"""Gives a container its own copies of the application's modules."""
+
+import os
+import pkgutil
+import sys
+from collections.abc import Collection, Sequence
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
+from pathlib import Path
+from types import ModuleType
+
+from kube.base.sources import build_module_name
+
+
+class PrivateModules:
+    """Also has the container's import path, arguments and working directory."""
+
+    def __init__(self, argv: Sequence[str], directory: Path, further: Collection[str]) -> None:
+        """``argv`` begins with the application's module or file."""
+        self.packages = _find_application_packages(argv[0], directory) | set(further)
+        self.names = self.packages | {
+            name for name in tuple(sys.modules) if name.partition(".")[0] in self.packages
+        }
+        """The modules of those packages that anything has imported."""
+        self._modules: dict[str, ModuleType] = {}
+        self._path = list(sys.path)
+        self._argv = list(argv)
+        self._directory = str(directory)
+
+    def swap(self) -> None:
+        """Exchanges this object's values with the interpreter's. The second call undoes the first."""
+        visible = {name: sys.modules.pop(name) for name in self.names if name in sys.modules}
+        sys.modules.update(self._modules)
+        self._modules = visible
+        sys.path, self._path = self._path, sys.path
+        sys.argv, self._argv = self._argv, sys.argv
+        directory = os.getcwd()  # noqa: PTH109  # pathlib is too slow for each switch
+        if directory != self._directory:
+            os.chdir(self._directory)
+            self._directory = directory
+
+
+def _find_application_packages(place: str, directory: Path) -> set[str]:
+    """Returns the top-level names in the working directory and beside the application, except among libraries."""
+    file = directory / Path(place).expanduser()
+    if file.is_file():
+        package = build_module_name(file)
+        locations = [str(file)]
+    else:
+        package = place.partition(".")[0]
+        spec = PathFinder.find_spec(package, [str(directory), *sys.path])
+        locations = list(spec.submodule_search_locations or [spec.origin or ""]) if spec else []
+    roots = {directory, *[Path(each).parent for each in locations if "-packages" not in each]}
+    return {package}.union(*map(_list_packages, roots)) - {"kube", "__main__", *sys.stdlib_module_names}
+
+
+def _list_packages(root: Path) -> set[str]:
+    names = {each.name for each in pkgutil.iter_modules([str(root)])}
+    # A directory without __init__.py is a package only if no library has its name.
+    for path in root.iterdir():
+        if path.is_dir() and path.name.isidentifier() and path.name not in names:
+            spec = sys.modules[path.name].__spec__ if path.name in sys.modules else find_spec(path.name)
+            if spec is None or spec.origin is None:
+                names.add(path.name)
+    return names

@@ -1,0 +1,88 @@
+import asyncio
+import sys
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from kube import ImageRule
+from kube.simulation.loop import UnsupportedIOError
+from tests.simulation.network.pods import add_pod
+from tests.simulation.patches.runs import simulate
+
+MAIN = """
+import os, pathlib, time
+import prometheus_client
+
+time.sleep(0.5)  # so that the imports of two containers overlap
+NAME = os.environ["HOSTNAME"] + os.environ["OF_RULE"]
+HITS = prometheus_client.Counter("hits", "")
+
+def app(environ, start_response):
+    from parts import visits
+
+    if environ["PATH_INFO"] == "/crash":
+        os._exit(1)
+    visits.count += 1
+    start_response("200 OK", [])
+    return [f"{NAME} {visits.count} {pathlib.Path('label').read_text()}".encode()]
+"""
+
+
+def write_rule(directory, app="main:app", **fields):
+    (directory / "parts").mkdir(parents=True)
+    (directory / "parts/visits.py").write_text("count = 0")
+    (directory / "main.py").write_text(MAIN)
+    (directory / "label").write_text(directory.name)
+    return ImageRule(
+        image=directory.name, app=app, directory=str(directory), environment={"OF_RULE": "!"}, **fields
+    )
+
+
+async def get(ip, path="/"):
+    async with aiohttp.request("GET", f"http://{ip}:8080{path}") as response:
+        return await response.text()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("app", ["main:app", "main.py:app"])
+def test_each_start_has_its_own_modules_variables_and_directory(tmp_path, app):
+    async def test(kube_cluster):
+        images = {"a": "red", "b": "red", "c": "blue"}
+        a, b, c = await asyncio.gather(*[add_pod(kube_cluster, name, image=images[name]) for name in images])
+        assert [await get(ip) for ip in (a, b, a, c)] == ["a! 1 red", "b! 1 red", "a! 2 red", "c! 1 blue"]
+        assert observe_host() == before
+        with pytest.raises(aiohttp.ClientError):
+            await get(a, "/crash")
+        await asyncio.sleep(30)
+        assert [await get(a), await get(b)] == ["a! 1 red", "b! 2 red"]
+
+    def observe_host():
+        return (
+            Path.cwd(),
+            list(sys.path),
+            [sys.modules.get(name) for name in ("main", "parts", "prometheus_client")],
+        )
+
+    before = observe_host()
+    rules = [write_rule(tmp_path / name, app) for name in ("red", "blue")]
+    simulate(test, programs=rules, fresh_modules=["prometheus_client"], start_delay=0)
+    assert observe_host() == before
+
+
+async def start_pod(kube_cluster):
+    await add_pod(kube_cluster, "a", image="red")
+
+
+@pytest.mark.parametrize(
+    ("is_host_image", "message"), [(False, "pass patch=True"), (True, "leave out hostImage")]
+)
+def test_an_application_that_needs_more_than_the_run_has_is_refused(tmp_path, is_host_image, message):
+    with pytest.raises(UnsupportedIOError, match=message):
+        simulate(start_pod, programs=[write_rule(tmp_path / "red", host_image=is_host_image)], patch=False)
+
+
+def test_a_virtual_environment_gets_a_warning(tmp_path):
+    rule = write_rule(tmp_path / "red", venv=sys.prefix)
+    with pytest.warns(RuntimeWarning, match="venv of red has no effect"):
+        simulate(start_pod, programs=[rule], fresh_modules=["prometheus_client"])
