@@ -104,4 +104,4 @@ def run(report: Report, options: Namespace) -> None:
     for _ in report.runs(options.runs):
         in_memory.samples.append(run_virtually(time_requests(options.requests)))
         on_loopback.samples.append(asyncio.run(time_requests(options.requests)))
-        speed.samples.append(run_virtually(time_services(options.seconds)))
+        speed.samples.append(run_virtually(time_services(options.seconds), patch=True))

@@ -45,8 +45,13 @@ async def call_failing_server(start):
     server.close()
 
 
+async def close_and_fail(_, writer):
+    writer.close()
+    raise_error()
+
+
 def serve_streams():
-    return asyncio.start_server(lambda *_: fail("background"), "localhost", 80)
+    return asyncio.start_server(close_and_fail, "localhost", 80)
 
 
 def serve_http():

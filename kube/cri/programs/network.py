@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from kube.api.types.core_v1 import Pod, Service
 from kube.api.validation.checks import parse_ip
+from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
@@ -60,7 +61,7 @@ class PodNetwork:
         """Returns what runs on the event loop for a rule, or None if it needs a process. Raises RuntimeServiceError."""
         return rule.run
 
-    def create_process(self, pod: ProgramPod, container: str) -> VirtualProcess | None:  # noqa: ARG002  # for subclasses
+    def create_process(self, pod: ProgramPod, context: ContainerContext) -> VirtualProcess | None:  # noqa: ARG002  # for subclasses
         return None
 
     async def dial_from_node(

@@ -129,7 +129,7 @@ class HostProgramRunner:
             return await self._processes.start(rule, sandbox, pod, program, variables)
         context = self._build_context(rule, sandbox, pod, program)
         program.resources.callback(self._clean_up_coroutine, pod, program, context)
-        program.virtual_process = self.network.create_process(pod, program.config.name)
+        program.virtual_process = self.network.create_process(pod, context)
         return partial(self._run_coroutine, function, context, program)
 
     def _build_context(

@@ -34,6 +34,10 @@ class _Transport(_SocketTransport):  # type: ignore[misc]  # the base class has 
     def __repr__(self) -> str:
         return f"<in-memory transport {self._extra['sockname']} to {self._extra['peername']}>"
 
+    def is_closing(self) -> bool:
+        """Keeps a StreamWriter from giving a ResourceWarning after the run."""
+        return bool(self._closing or self._loop.is_closed())
+
     def __del__(self) -> None:
         """Gives no ResourceWarning: nothing leaks, and a killed container can't close its transports."""
 

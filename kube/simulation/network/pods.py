@@ -10,10 +10,10 @@ from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
-from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams
+from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.network import Backend, PodNetwork
 from kube.cri.programs.rules import ImageRule
@@ -27,10 +27,7 @@ from kube.simulation.network.router import ClusterRouter
 from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
 
 
-def _run_container(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
-    CURRENT_PROCESS.get().environment = pod.environment
-    if rule.run is not None:
-        return rule.run(pod)
+def _run_application(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
     loop: Any = asyncio.get_running_loop()
     loop.isolate_modules([rule.app.rpartition(":")[0], *pod.args], Path(rule.directory).absolute())
     return load_entry_point(rule.app)(pod)
@@ -84,12 +81,14 @@ class VirtualPodNetwork(PodNetwork):
                 f"The venv of {rule.image} has no effect on virtual time, where containers use the test's Python. "
                 "Install the application's libraries there, and leave out venv."
             )
-        return partial(_run_container, rule)
+        return rule.run or partial(_run_application, rule)
 
-    def create_process(self, pod: ProgramPod, container: str) -> Process:
+    def create_process(self, pod: ProgramPod, context: ContainerContext) -> Process:
         host = self._hosts[pod.uid]
         delay = self._rng.uniform(0, self._stack.max_start_delay)
-        return self._stack.create_process(host, f"container {container} of {host}", delay)
+        process = self._stack.create_process(host, f"container {context.container} of {host}", delay)
+        process.environment = context.environment
+        return process
 
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:  # noqa: ARG002  # required by the interface
         return port

@@ -15,7 +15,7 @@ from functools import partial
 from heapq import heappop
 from pathlib import Path
 from threading import get_ident
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar, TypeVarTuple
 
 from greenlet import getcurrent, greenlet
 
@@ -28,6 +28,7 @@ from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
 
 T = TypeVar("T")
+_Ts = TypeVarTuple("_Ts")
 
 _CLOSE_SECONDS: Final = 0.001
 """A timer that is at most this far ahead may fire while the loop is still busy with an earlier event."""
@@ -126,7 +127,7 @@ class PatchedLoop(VirtualTimeLoop):
             if modules is not None:
                 modules.swap()
 
-    def add_signal_handler(self, sig: int, callback: Callable[..., object], *args: Any) -> None:
+    def add_signal_handler(self, sig: int, callback: Callable[[*_Ts], object], *args: *_Ts) -> None:
         if process := get_process():  # nothing sends signals to the test
             process.signal_handlers[sig] = partial(self.call_soon, callback, *args, context=copy_context())
 
@@ -153,9 +154,9 @@ class PatchedLoop(VirtualTimeLoop):
         return future
 
     def call_soon_threadsafe(
-        self, callback: Callable[..., object], *args: Any, context: Context | None = None
+        self, callback: Callable[[*_Ts], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        if SCOPE.loop is self:
+        if get_loop() is self:
             return self.call_soon(callback, *args, context=context)
         return super().call_soon_threadsafe(callback, *args, context=context)
 

@@ -15,10 +15,10 @@ from kube.simulation.patches.loop import get_process
 if TYPE_CHECKING:
     import sqlite3
 
-    _Connection = _Cursor = Any
+    _Base = Any
 else:
     sqlite3 = LazyModule("sqlite3")  # Python can be built without it
-    _Connection = _Cursor = object
+    _Base = object
 
 _PROBE_MILLISECONDS: Final = 2
 """SQLite's own timeout. If it fails sooner, it has found that waiting would be a deadlock."""
@@ -34,7 +34,7 @@ _PARAMETERS: Final = (
 _read_real_clock: Final = time.perf_counter
 
 
-class _WaitingCursor(_Cursor):  # type: ignore[misc]  # a mixin
+class _WaitingCursor(_Base):  # type: ignore[misc]  # a mixin
     def execute(self, sql: str, *parameters: Any) -> Any:
         return self.connection.retry_while_busy(partial(super().execute, sql, *parameters), sql)
 
@@ -45,7 +45,7 @@ class _WaitingCursor(_Cursor):  # type: ignore[misc]  # a mixin
         return self.connection.retry_while_busy(partial(super().executescript, sql), sql)
 
 
-class _WaitingConnection(_Connection):  # type: ignore[misc]  # a mixin
+class _WaitingConnection(_Base):  # type: ignore[misc]  # a mixin
     busy_seconds = 0.0
     only_thread: int | None = None
 

@@ -69,7 +69,7 @@ TABLE: Final = (
     Row("threading:Thread", "join", threads.join_thread),
     Row("concurrent.futures.thread:ThreadPoolExecutor", "submit", threads.submit),
     Row("concurrent.futures.thread:ThreadPoolExecutor", "shutdown", threads.shut_down),
-    Row("concurrent.futures:Future", "result exception", threads.retrieve_outcome),
+    Row("concurrent.futures:Future", "result exception add_done_callback", threads.retrieve_outcome),
     Row("anyio.lowlevel:RunVar", "_current_vars", threads.get_anyio_variables),
     Row("anyio._backends._asyncio", "find_root_task", threads.find_anyio_root_task),
     Row("sqlite3.dbapi2", "connect", sqlite.connect),

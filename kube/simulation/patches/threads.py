@@ -82,9 +82,9 @@ def submit(real: Any, executor: Any, /, *arguments: Any, **options: Any) -> Any:
     return future
 
 
-def retrieve_outcome(real: Any, future: futures.Future[Any], timeout: float | None = None) -> Any:
+def retrieve_outcome(real: Any, future: futures.Future[Any], *arguments: Any, **options: Any) -> Any:
     get_loop().unretrieved.pop(future, None)
-    return real(future, timeout)
+    return real(future, *arguments, **options)
 
 
 def shut_down(real: Any, executor: Any, *arguments: Any, **options: Any) -> None:
