@@ -3,7 +3,7 @@
 from contextvars import ContextVar
 from typing import Any, Final
 
-from kube.simulation.patches.loop import get_loop
+from kube.simulation.patches.loop import get_loop, get_process
 
 IS_SHARED_IMPORT: Final = ContextVar("kube_shared_import", default=False)
 """Whether a module is being imported that all containers and later runs will use. Only the first run does that."""
@@ -16,7 +16,8 @@ def load_module(real: Any, name: str, *arguments: Any, **options: Any) -> Any:
     for state in loop.states.values():
         if state.modules is not None and package in state.modules.packages:
             state.modules.names.add(name)
-    own = loop.get_state().modules
+    current = loop.states.get(get_process())  # creating the state may import a module itself
+    own = current.modules if current else None
     token = IS_SHARED_IMPORT.set(own is None or package not in own.packages)
     try:
         module = real(name, *arguments, **options)

@@ -13,9 +13,11 @@ from typing import Any, Final
 
 from kube.simulation.patches.locks import EarlierLocks
 from kube.simulation.patches.loop import PatchedLoop
-from kube.simulation.patches.references import Reference, find_references
+from kube.simulation.patches.references import Reference, find_references, list_foreign_holders
 from kube.simulation.patches.table import CONTEXT_MANAGERS, TABLE, Row
 from kube.simulation.scope import SCOPE, is_user_code
+
+_CLOCK_PATHS: Final = ("time:monotonic", "time:perf_counter")
 
 
 class _Switch:
@@ -89,6 +91,7 @@ class _Aliases:
         self._references: list[tuple[_Switch, Reference]] = []
         self._counts: dict[_Switch, int] = {}
         self._module_count = 0
+        self.real_clock_holders: set[str] = set()
 
     @contextmanager
     def replace(self) -> Iterator[None]:
@@ -97,6 +100,9 @@ class _Aliases:
             if stale := self._find_stale_switches():
                 self._search(stale)
                 self._apply()
+                clocks = [self.switches[path] for path in self.switches if path.startswith(_CLOCK_PATHS)]
+                if not stale.isdisjoint(clocks):
+                    self.real_clock_holders = list_foreign_holders([each.__wrapped__ for each in clocks])
             self._counts = self._count_references()
             yield
         finally:
@@ -196,6 +202,11 @@ def install_patches(any_loop: object) -> Iterator[None]:
         if loop is not None:
             gc.unfreeze()  # the search for references can't see frozen objects
             undo.enter_context(_ALIASES.replace())
+            for holder in sorted(_ALIASES.real_clock_holders):
+                loop.findings.warn(
+                    f"A {holder} keeps the real time.monotonic or time.perf_counter, and can't be changed. "
+                    "Give it a function such as `lambda: time.monotonic()`, or run the application as module:name."
+                )
             loop.after_import = partial(_apply_rows, pending, undo)
             loop.before_wait = EarlierLocks(loop).wrap_held_locks
         yield

@@ -6,6 +6,7 @@ own container, as it would hold up only its own process.
 
 import asyncio
 import random
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -23,7 +24,7 @@ from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
 from kube.simulation.patches.private_modules import PrivateModules
-from kube.simulation.patches.scheduler import RunEnded, Scheduler, SimulatedThread
+from kube.simulation.patches.scheduler import MAX_UNWINDS, RunEnded, Scheduler, SimulatedThread
 from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
 
@@ -41,6 +42,8 @@ _DEFAULT_WORKERS: Final = 8
 """Python's default for four cores. The host's number would make a seed depend on the machine."""
 _IS_SYSTEM_WORK: Final = ContextVar("kube_system_work", default=False)
 """Marks what a kernel would do for a process even while that is blocked."""
+_ABANDONED: Final[list[greenlet]] = []
+"""The blocked callbacks that catch every error in a loop. They would spin if the garbage collector closed them."""
 
 
 class Tunnel(Protocol):
@@ -74,7 +77,9 @@ class PatchedLoop(VirtualTimeLoop):
         """The futures of the test's own work in executors, until something asks for their outcome."""
         self.tunnels: dict[Tunnel, None] = {}
         self._seed = seed
-        self._rng = random.Random(f"loop {seed}")
+        self._rng = random.Random(0)
+        self._rng_time = -1.0
+        self._unwinds: Counter[greenlet] = Counter()
         self._busy_iterations = 0
         self._stalled_iterations = 0
         self._last_progress = 0.0
@@ -104,8 +109,8 @@ class PatchedLoop(VirtualTimeLoop):
         state.main_ended.set_result(None)
         for executor in list(state.executors):
             executor.shutdown(wait=False)
-        threads = [each for each in self.scheduler.threads.values() if each.process is process]
-        self.wait_until(lambda: all(each.is_daemon or each.is_finished for each in threads))
+        threads = self.scheduler.threads.values()
+        self.wait_until(lambda: all(each.is_daemon for each in threads if each.process is process))
         while state.exit_functions:
             try:
                 state.exit_functions.pop()[1]()
@@ -200,13 +205,20 @@ class PatchedLoop(VirtualTimeLoop):
                 if self._resumable:  # one of the timers was blocked meanwhile
                     return
 
+    def _get_rng(self) -> random.Random:
+        """Draws at earlier times have no influence, so work that a library does only once can't break a replay."""
+        if self._rng_time != self._now:
+            self._rng_time = self._now
+            self._rng.seed(f"{self._seed} {self._now}")
+        return self._rng
+
     def _should_take_time(self) -> bool:
         if self._busy_iterations > _POLLING_ITERATIONS:
             return True
         timers = self._timers
         while timers and timers[0][0] < self._now + _CLOSE_SECONDS:
             if not timers[0][2].cancelled():
-                return timers[0][0] < self._now + self._rng.uniform(-0.5, 1) * _CLOSE_SECONDS
+                return timers[0][0] < self._now + self._get_rng().uniform(-0.5, 1) * _CLOSE_SECONDS
             heappop(timers)
         return False
 
@@ -310,6 +322,13 @@ class PatchedLoop(VirtualTimeLoop):
             waiter.is_ready = is_ready
         if not is_interrupted():
             return
+        self._unwinds[getcurrent()] += 1
+        if self._unwinds[getcurrent()] > MAX_UNWINDS:
+            self._waiters.pop(waiter, None)
+            _ABANDONED.append(getcurrent())
+            if task is not None:
+                asyncio.Future.cancel(task)  # marks it as done without running it
+            self._switch_to_hub(None, task)
         if process is None or self._is_over:
             raise asyncio.CancelledError
         raise RunEnded(process.exit_code)
@@ -344,7 +363,8 @@ class PatchedLoop(VirtualTimeLoop):
         for tunnel in list(self.tunnels):
             tunnel.copy_data()
         ready = [waiter for waiter in self._waiters if waiter.is_ready()]
-        self._rng.shuffle(ready)
+        if len(ready) > 1:
+            self._get_rng().shuffle(ready)
         for waiter in ready:
             del self._waiters[waiter]
             self.call_soon(self._resume, waiter, context=self._context)

@@ -38,6 +38,16 @@ def find_references(targets: Collection[object]) -> list[tuple[int, Reference]]:
     return [found for holder in holders for found in _search_holder(holder, wanted)]
 
 
+def list_foreign_holders(targets: Collection[object]) -> set[str]:
+    """Names the classes whose instances still refer to a target after its variables were replaced."""
+    kinds = set(map(type, gc.get_referrers(*targets)))
+    return {f"{each.__module__}.{each.__name__}" for each in kinds if _is_foreign(each)}
+
+
+def _is_foreign(kind: type) -> bool:
+    return not str(kind.__module__).startswith((*_EXEMPT_MODULES, "builtins"))
+
+
 def _search_holder(holder: Any, wanted: set[int]) -> Iterator[tuple[int, Reference]]:
     for keys, read, write in _list_variables(holder):
         for key in keys:
@@ -65,7 +75,7 @@ def _list_variables(holder: Any) -> Iterator[tuple[Collection[Any], Any, Any]]:
         yield ["func"], holder.__getattribute__, partial(_set_partial_function, holder)
     elif issubclass(kind, type):
         yield list(vars(holder)), vars(holder).get, partial(type.__setattr__, holder)
-    elif not str(kind.__module__).startswith((*_EXEMPT_MODULES, "builtins")):
+    elif _is_foreign(kind):
         with suppress(AttributeError, TypeError):
             yield from _list_variables(object.__getattribute__(holder, "__dict__"))
         members = [each for base in kind.__mro__ for each in vars(base).values()]

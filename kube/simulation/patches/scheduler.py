@@ -17,7 +17,8 @@ _IDLE_SHARE: Final = 0.03
 """The process counts as idle while it uses less than this share of a core."""
 MAX_BUSY_SECONDS: Final = 15.0
 """The processor time that one turn of a thread may take."""
-_MAX_UNWINDS: Final = 100
+MAX_UNWINDS: Final = 100
+"""Code that has caught this many errors at the end of a run is left to wait forever."""
 _DEBUGGER_FILE_NAMES: Final = ("bdb.py", "pydevd.py")
 
 
@@ -83,7 +84,7 @@ class Scheduler:
             self.wait_for_turn(thread)
             return
         thread.unwinds += 1
-        if thread.unwinds > _MAX_UNWINDS:  # it catches everything in a loop, and Python can't kill a thread
+        if thread.unwinds > MAX_UNWINDS:
             thread.turn_ended.release()
             _create_gate().acquire()
         raise RunEnded

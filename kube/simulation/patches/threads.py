@@ -45,6 +45,7 @@ def start_thread(real: Any, thread: Any) -> None:
     thread.daemon = True  # a thread that is stuck must not keep the interpreter from exiting
     with use_real_functions():
         real(thread)
+    vars(thread)["_daemonic"] = simulated.is_daemon  # the threads that it starts inherit this
     loop.add_thread(simulated)
 
 

@@ -1,6 +1,7 @@
 import asyncio
 import datetime as dt
 import functools
+import itertools
 import os
 import random
 import secrets
@@ -65,6 +66,14 @@ async def test_a_loop_that_only_reads_the_clock_ends():
     deadline = time.monotonic() + 1
     while time.monotonic() < deadline:
         pass
+
+
+def test_a_clock_that_cannot_be_replaced_gets_a_warning():
+    holder = itertools.repeat(time.monotonic)
+    with pytest.warns(RuntimeWarning, match="itertools.repeat keeps the real time.monotonic"):
+        simulate(draw_in_test)
+    del holder
+    simulate(draw_in_test)
 
 
 def draw():

@@ -95,7 +95,7 @@ async def test_an_exit_ends_only_the_container(leave, cleans_up):
 @pytest.mark.parametrize(("is_daemon", "seconds"), [(False, 5), (True, 0)])
 async def test_a_container_outlives_its_threads_except_for_daemons(is_daemon, seconds):
     async def main():
-        threading.Thread(target=time.sleep, args=[5], daemon=is_daemon).start()
+        threading.Thread(target=lambda: threading.Timer(5, int).start(), daemon=is_daemon).start()
 
     await Container(main)
     assert time.monotonic() == seconds

@@ -5,7 +5,7 @@ import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 
 import anyio
 import pytest
@@ -98,6 +98,19 @@ def test_a_kill_freezes_blocked_code_until_the_run_is_over(is_in_thread):
     simulate(test)
     assert steps == [0, 2, "unwound"]
     assert set(threading.enumerate()) <= threads
+
+
+@simulation
+async def test_the_run_ends_although_a_blocked_container_catches_every_exception():
+    async def main():
+        while True:
+            with suppress(BaseException):
+                time.sleep(1)
+
+    container = Container(main)
+    await asyncio.sleep(3)
+    container.kill()
+    assert await container == 137
 
 
 def write(path, seconds, **options):
