@@ -76,6 +76,7 @@ class Process:
         self.number = number
         """Differs between the processes of a run, and is the same in a replay."""
         self.has_ended = False
+        self.end_time = 0.0
         self.sockets: dict[OwnedSocket, None] = {}
         self.environment: Mapping[str, str] = {}
         self.signal_handlers: dict[int, Callable[[], object]] = {}
@@ -157,6 +158,7 @@ class Process:
         if self.has_ended:
             return
         self.has_ended = True
+        self.end_time = self._loop.time()
         self._ended.append(self)
         if self.host.has_power:
             self._timeline.record(f"{self.name} {how}", self.host.name)

@@ -247,7 +247,9 @@ class ConnectedSocket(MemorySocket):
         elif _is_zero_linger(self.getsockopt(socket.SOL_SOCKET, socket.SO_LINGER)):
             self.reset(f"{host} aborted the connection")
         elif not self._is_finished:
-            if self._is_reply_pending and not self._has_received_fin:
+            # The last message to a database says goodbye, and has no reply.
+            is_goodbye = self._peer.process.host.get_real_server() is not None
+            if self._is_reply_pending and not self._has_received_fin and not is_goodbye:
                 when = "without a reply" if self._is_server else "before it got a reply"
                 self._path.report(f"{host} closed the connection {when}")
             self.shutdown(socket.SHUT_WR)

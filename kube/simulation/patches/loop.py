@@ -38,6 +38,8 @@ _POLLING_ITERATIONS: Final = 1000
 _MIN_PROGRESS_SECONDS: Final = 1e-7
 _POLLING_READS: Final = 100_000
 """After this many reads of the clock within one iteration, each further one takes time."""
+_LATE_WAKE_SECONDS: Final = 0.01
+"""A container's own end wakes its threads within this time, for example by closing their sockets."""
 _DEFAULT_WORKERS: Final = 8
 """Python's default for four cores. The host's number would make a seed depend on the machine."""
 _IS_SYSTEM_WORK: Final = ContextVar("kube_system_work", default=False)
@@ -61,6 +63,7 @@ class _Waiter:
     is_ready: Callable[[], object]
     process: Process | None
     runner: SimulatedThread | greenlet
+    has_expired: bool = False
 
 
 class PatchedLoop(VirtualTimeLoop):
@@ -264,16 +267,14 @@ class PatchedLoop(VirtualTimeLoop):
         if timeout is not None and timeout <= 0:
             return False
         waiter = _Waiter(is_ready, get_process(), SCOPE.thread or getcurrent())
-        has_expired = False
 
         def expire() -> None:
-            nonlocal has_expired
-            has_expired = True
+            waiter.has_expired = True
             waiter.is_ready = lambda: True
 
         timer = None if timeout is None else self.call_later(timeout, expire, context=self._context)
         try:
-            while not has_expired:
+            while not waiter.has_expired:
                 self._suspend(waiter)
                 if is_ready():
                     return True
@@ -372,13 +373,34 @@ class PatchedLoop(VirtualTimeLoop):
     def _resume(self, waiter: _Waiter) -> None:
         has_ended = waiter.process is not None and waiter.process.has_ended
         if isinstance(waiter.runner, SimulatedThread):
-            if not has_ended and not self._is_over:
+            if waiter.process is not None and has_ended:
+                self._warn_of_lost_work(waiter, waiter.process)
+            elif not self._is_over:
                 self.activate_modules(waiter.process)
                 self.scheduler.give_turn(waiter.runner)
         elif has_ended and self._ended_processes:
             self._frozen.append(CallbackHandle(self._now, self._resume, (waiter,), self, self._context))
         else:
             self._resumable.append(waiter.runner)
+
+    def _warn_of_lost_work(self, waiter: _Waiter, process: Process) -> None:
+        if (
+            self._ended_processes
+            and not waiter.has_expired
+            and self._now > process.end_time + _LATE_WAKE_SECONDS
+        ):
+            self.findings.warn(
+                f"Other code has woken a thread of {process.name}, which had ended, so work may be lost. They share a "
+                "global queue or pool: run the application as module:name, and name such a library in fresh_modules."
+            )
+
+    async def _unwind_frozen_tasks(self) -> None:
+        """Unwinds their threads first, because a task may refuse to end before its thread."""
+        for thread in list(self.scheduler.threads.values()):
+            if thread.process is not None and thread.process.has_ended:
+                self.activate_modules(thread.process)
+                self.scheduler.unwind(thread)
+        await super()._unwind_frozen_tasks()
 
     def close(self) -> None:
         if self.is_closed():
@@ -389,7 +411,8 @@ class PatchedLoop(VirtualTimeLoop):
                 self._waiters or self._resumable
             ):  # callbacks that are still blocked must unwind on a running loop
                 self.run_until_complete(asyncio.sleep(_CLOSE_SECONDS))
-            self.scheduler.unwind_threads()
+            while threads := self.scheduler.threads:
+                self.scheduler.unwind(next(reversed(threads.values())))
             self.states.clear()
             for tunnel in self.tunnels:
                 tunnel.close()

@@ -89,12 +89,10 @@ class Scheduler:
             _create_gate().acquire()
         raise RunEnded
 
-    def unwind_threads(self) -> None:
-        while self.threads:
-            thread = next(reversed(self.threads.values()))
-            thread.must_unwind = True
-            self.give_turn(thread)
-            self.threads.pop(thread.thread, None)
+    def unwind(self, thread: SimulatedThread) -> None:
+        thread.must_unwind = True
+        self.give_turn(thread)
+        self.threads.pop(thread.thread, None)
 
     def _pass_gate(self, gate: _thread.LockType, watched: SimulatedThread | None) -> bool:
         """Returns False, and fails the run, if the watched thread gets stuck first. None is the loop's thread."""

@@ -72,6 +72,7 @@ TABLE: Final = (
     Row("concurrent.futures:Future", "result exception add_done_callback", threads.retrieve_outcome),
     Row("anyio.lowlevel:RunVar", "_current_vars", threads.get_anyio_variables),
     Row("anyio._backends._asyncio", "find_root_task", threads.find_anyio_root_task),
+    Row("anyio._backends._asyncio:WorkerThreadPool", "submit", threads.submit_to_anyio),
     Row("sqlite3.dbapi2", "connect", sqlite.connect),
     # Blocking sockets
     Row("socket", "getaddrinfo", sockets.get_address_info),

@@ -97,6 +97,14 @@ def get_anyio_variables(_: Any, __: Any) -> dict[Any, Any]:
     return get_loop().get_state().anyio_variables
 
 
+def submit_to_anyio(real: Any, pool: Any, *arguments: Any) -> Any:
+    """Since version 4.17, AnyIO keeps its workers in a global pool instead."""
+    variables = get_loop().get_state().anyio_variables
+    if pool not in variables:
+        variables[pool] = type(pool)()
+    return real(variables[pool], *arguments)
+
+
 def find_anyio_root_task(_: Any) -> asyncio.Future[None]:
     """AnyIO stops its workers when the result is done."""
     return get_loop().get_state().main_ended

@@ -113,6 +113,28 @@ async def test_the_run_ends_although_a_blocked_container_catches_every_exception
     assert await container == 137
 
 
+@simulation
+async def test_anyio_does_not_give_work_to_the_idle_worker_of_an_ended_container():
+    for _ in range(2):
+        assert await Container(lambda: anyio.to_thread.run_sync(int)) == 0
+
+
+def test_work_for_a_thread_of_an_ended_container_gets_a_warning():
+    async def main():
+        threading.Thread(target=shared.get, daemon=True).start()
+        await asyncio.sleep(1)
+
+    async def test():
+        await Container(main)
+        await asyncio.sleep(1)
+        shared.put("work")
+        await asyncio.sleep(1)
+
+    shared = queue.Queue()
+    with pytest.warns(RuntimeWarning, match="container web, which had ended.*fresh_modules"):
+        simulate(test)
+
+
 def write(path, seconds, **options):
     with closing(sqlite3.connect(path / "db", **options)) as database, database:
         database.execute("PRAGMA synchronous = OFF")
