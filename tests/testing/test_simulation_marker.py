@@ -95,6 +95,7 @@ async def test_two_ways(kube_seed):
     raise OSError(f"status {502 + kube_seed % 2} after {kube_seed}.5 s from web-{'bcdfgh'[kube_seed] * 5}")
 
 async def skip(pod):
+    pod.log("last" + " words")
     pytest.skip("no driver")
 
 @pytest.mark.kube_simulation(seeds=1, manifests=POD, programs={"web": skip})
@@ -168,6 +169,7 @@ def test_the_report_has_each_distinct_failure_once_and_names_real_servers(tmp_pa
     output = run_pytest(tmp_path, "-n", workers)
     assert re.findall(r"3 seeds fail in this way -+\n(.*)", output) == ["0, 2, 4", "1, 3, 5"]
     assert len(re.findall(r"^E +OSError", output, re.MULTILINE)) == 2
+    assert re.search(r"(?s)Last lines of the pods' programs.*last words", output)
     assert "skip or xfail in the test itself" in output
     assert "has its own clock and data, so a seed may not replay" in output
     assert "7 failed, 1 passed" in output

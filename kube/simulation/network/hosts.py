@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.simulation.network.timeline import Timeline
 
 if TYPE_CHECKING:
@@ -19,7 +20,6 @@ if TYPE_CHECKING:
 Address = tuple[str, int]
 
 _EPHEMERAL_PORTS: Final = range(32768, 61000)
-_KILLED_EXIT_CODE: Final = 137
 
 
 class Host:
@@ -79,6 +79,7 @@ class Process:
         self.end_time = 0.0
         self.sockets: dict[OwnedSocket, None] = {}
         self.environment: Mapping[str, str] = {}
+        self.write_log: Callable[[str, Any], None] = lambda *_: None
         self.signal_handlers: dict[int, Callable[[], object]] = {}
         """Each function schedules the container's own handler."""
         self.exit_code: int | None = None
@@ -99,7 +100,7 @@ class Process:
         A cancellation stands for SIGTERM. Unless the process has a handler for that, its coroutine is cancelled.
         """
         if self._end_event.is_set():
-            return _KILLED_EXIT_CODE
+            return KILLED_EXIT_CODE
         context = copy_context()
         context.run(CURRENT_PROCESS.set, self)
         owner = TaskOwner(self.name, on_error=lambda *_: None)
@@ -115,7 +116,7 @@ class Process:
                     self.signal_handlers.get(signal.SIGTERM, main.cancel)()
         if self.exit_code is not None:
             return self.exit_code
-        return main.result() if main.done() else _KILLED_EXIT_CODE
+        return main.result() if main.done() else KILLED_EXIT_CODE
 
     async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
         try:

@@ -88,6 +88,7 @@ class VirtualPodNetwork(PodNetwork):
         delay = self._rng.uniform(0, self._stack.max_start_delay)
         process = self._stack.create_process(host, f"container {context.container} of {host}", delay)
         process.environment = context.environment
+        process.write_log = context.write_log
         return process
 
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:  # noqa: ARG002  # required by the interface

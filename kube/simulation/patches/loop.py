@@ -23,7 +23,7 @@ from greenlet import getcurrent, greenlet
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
-from kube.simulation.patches.private_modules import PrivateModules
+from kube.simulation.patches.private_modules import PrivateModules, clear_library_caches
 from kube.simulation.patches.scheduler import MAX_UNWINDS, RunEnded, Scheduler, SimulatedThread
 from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
@@ -414,6 +414,7 @@ class PatchedLoop(VirtualTimeLoop):
             while threads := self.scheduler.threads:
                 self.scheduler.unwind(next(reversed(threads.values())))
             self.states.clear()
+            clear_library_caches()
             for tunnel in self.tunnels:
                 tunnel.close()
             super().close()

@@ -40,6 +40,13 @@ class PrivateModules:
             self._directory = directory
 
 
+def clear_library_caches() -> None:
+    """FastAPI remembers thousands of handlers, and with each a whole copy of the application."""
+    for function in getattr(sys.modules.get("fastapi.dependencies.models"), "__dict__", {}).values():
+        if hasattr(function, "cache_clear"):
+            function.cache_clear()
+
+
 def _find_application_packages(place: str, directory: Path) -> set[str]:
     """Returns the top-level names in the working directory and beside the application, except among libraries."""
     file = directory / Path(place).expanduser()

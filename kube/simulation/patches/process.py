@@ -1,10 +1,11 @@
-"""A container's environment variables, host name, signals, tasks and exit."""
+"""A container's environment variables, output, host name, signals, tasks and exit."""
 
 import os
 import signal
+import sys
 from collections import UserDict
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from functools import partial
 from typing import Any
 
@@ -42,6 +43,33 @@ def replace_environment() -> Iterator[None]:
     finally:
         for view in views:
             view["_data"] = of_host
+
+
+class _Output:
+    def __init__(self, stream: str) -> None:
+        self._stream = stream
+        self._real = getattr(sys, stream)
+
+    def write(self, text: str) -> Any:
+        result = self._real.write(text)
+        # A coroutine function prints only to the host, as it does on real time.
+        if SCOPE.loop is not None and (process := get_process()) and not process.has_ended:
+            state = get_loop().get_state()
+            if state.modules is not None:
+                lines, newline, rest = (state.unfinished_lines[self._stream] + text).rpartition("\n")
+                state.unfinished_lines[self._stream] = rest
+                if newline:
+                    process.write_log(lines, self._stream)
+        return result
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._real, name)
+
+
+@contextmanager
+def copy_output_to_logs() -> Iterator[None]:
+    with redirect_stdout(_Output("stdout")), redirect_stderr(_Output("stderr")):
+        yield
 
 
 def only_in_containers(replacement: Any) -> Any:

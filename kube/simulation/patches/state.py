@@ -17,6 +17,7 @@ class ProcessState:
         self.main_ended = main_ended
         self.variables: dict[Any, Any] | None = None
         """The content of ``os.environ``, in its internal encoding."""
+        self.unfinished_lines = {"stdout": "", "stderr": ""}
         self.signal_handlers: dict[int, Any] = {}
         self.exit_functions: list[tuple[object, Callable[[], object]]] = []
         self.default_executor: ThreadPoolExecutor | None = None

@@ -30,7 +30,11 @@ class Row(NamedTuple):
     """Whether it applies in all threads, and with ``patch=False``. Such a replacement only observes."""
 
 
-CONTEXT_MANAGERS: Final = (clocks.replace_wall_clock, process.replace_environment)
+CONTEXT_MANAGERS: Final = (
+    clocks.replace_wall_clock,
+    process.replace_environment,
+    process.copy_output_to_logs,
+)
 
 TABLE: Final = (
     Row("_pytest.outcomes:OutcomeException", "__init__", outside.record_outcome, is_unconditional=True),

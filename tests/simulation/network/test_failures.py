@@ -189,3 +189,16 @@ async def test_a_partition_is_refused_without_programs():
     async with Cluster() as cluster:
         with pytest.raises(RuntimeError, match="programs="):
             cluster.faults.partition("test")
+
+
+@simulation
+async def test_a_delivery_resets_the_back_off_of_retransmissions(kube_cluster):
+    streams = await asyncio.open_connection(await add_pod(kube_cluster, "web"), 8080)
+    for _ in range(8):
+        start = now()
+        with kube_cluster.faults.partition("app=web"):
+            streams[1].write(b"\n")
+            await asyncio.sleep(1)
+        await streams[0].readline()
+        assert now() - start < 1.5
+    streams[1].close()

@@ -24,6 +24,7 @@ def app(environ, start_response):
     if environ["PATH_INFO"] == "/crash":
         os._exit(1)
     visits.count += 1
+    print("visit", visits.count)
     start_response("200 OK", [])
     return [f"{NAME} {visits.count} {pathlib.Path('label').read_text()}".encode()]
 """
@@ -52,6 +53,7 @@ def test_each_start_has_its_own_modules_variables_and_directory(tmp_path, app):
         a, b, c = await asyncio.gather(*[add_pod(kube_cluster, name, image=images[name]) for name in images])
         assert [await get(ip) for ip in (a, b, a, c)] == ["a! 1 red", "b! 1 red", "a! 2 red", "c! 1 blue"]
         assert observe_host() == before
+        assert (await kube_cluster.client.logs("a")).endswith("visit 1\nvisit 2\n")
         with pytest.raises(aiohttp.ClientError):
             await get(a, "/crash")
         await asyncio.sleep(30)
