@@ -96,7 +96,8 @@ async def test_two_ways(kube_seed):
 
 async def skip(pod):
     pod.log("last" + " words")
-    pytest.skip("no driver")
+    asyncio.get_running_loop().call_soon(pytest.skip, "no driver")
+    await asyncio.sleep(10)
 
 @pytest.mark.kube_simulation(seeds=1, manifests=POD, programs={"web": skip})
 async def test_skip():

@@ -67,13 +67,13 @@ class ContainerOutput:
         self._timer: asyncio.TimerHandle | None = None
 
     def print_line(self, line: bytes) -> None:
+        for recorder in RECORDERS:
+            recorder.add(self._label, line)
         if self._output.terminal is not None:
             self._output.terminal.write(f"{self._label} | {to_printable(line)}\n")
 
     def add_line(self, line: bytes) -> None:
         self.print_line(line)
-        for recorder in RECORDERS:
-            recorder.add(self._label, line)
         line = line[:_REPORTED_LINE_BYTES]
         self._tail.append(line)
         if line.rstrip().endswith(_TRACEBACK):
