@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from kube.actors.network.route_waits import RouteChanges
 from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.api.helpers.pods import is_pod_active
@@ -32,8 +33,6 @@ SYNC_DELAY_SECONDS: Final = (0.05, 1.0)
 """The range of the time until a node applies a change. kube-proxy syncs at most once per second by default."""
 _WATCH_SECONDS: Final = 0.002
 """A wait after which the informers have seen what was written before it."""
-_ENDPOINTS_SECONDS: Final = 2.0
-"""The EndpointSlice controller can take a second to list a ready pod."""
 _DNS_TIMEOUT_SECONDS: Final = 10.0
 """glibc makes two attempts of five seconds."""
 _TEST: Final = ""
@@ -69,6 +68,7 @@ class ClusterRouter(Router):
         self._routes = {_TEST: NodeRoutes(_TEST, "", rng)}
         """The rules of the test's host, and of each node that has run a program."""
         self._syncing: set[str] = set()
+        self._changes = RouteChanges()
 
     def start(self) -> None:
         self._stack.clusters.append(self)
@@ -105,8 +105,7 @@ class ClusterRouter(Router):
             raise LookupError(
                 f"{name} is not a name in the cluster: pass SERVICE, SERVICE.NAMESPACE or POD.SERVICE"
             )
-        if not names.find_route(qualified, port).endpoints:
-            await asyncio.sleep(_ENDPOINTS_SECONDS)
+        await self._changes.wait_for_propagation(lambda: names.find_route(qualified, port).endpoints)
         if error := names.find_route(qualified, port).error:
             raise LookupError(error)
 
@@ -125,6 +124,7 @@ class ClusterRouter(Router):
             return
         self._objects.handlers[kind](old, new)
         if kind in (Service, EndpointSlice):
+            self._changes.notify()
             self._current_routes.track_change(old, new)
             for node, routes in self._routes.items():
                 routes.track_change(old, new)
