@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from kube.controllers.framework.interface import Gather, Keys, Listers, ManagedController
     from kube.cri.interface import RuntimeHandler
     from kube.cri.simulated.timelines import Phase
+    from kube.dashboard.interface import RunningCluster
     from kube.kubelet.config import ExtraMount
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.scheduler.explain import Explanation, NodeExplanation
@@ -164,6 +165,7 @@ else:
         "ResourceShortage": "kube.why.decision",
         "ResourceTable": "kube.api.resources.table",
         "ReviewWebhook": "kube.apiserver.webhook.review",
+        "RunningCluster": "kube.dashboard.interface",
         "RuntimeHandler": "kube.cri.interface",
         "ScenarioResult": "kube.simulation.scenario.result:Result",
         "SchedulerConfiguration": "kube.scheduler.config.load",
@@ -269,6 +271,7 @@ __all__ = [
     "ResourceShortage",
     "ResourceTable",
     "ReviewWebhook",
+    "RunningCluster",
     "RuntimeHandler",
     "ScenarioResult",
     "SchedulerConfiguration",

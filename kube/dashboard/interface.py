@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 
 
 class RunningCluster(Protocol):
+    """A ``Cluster`` that has been started."""
+
     loopback: "LoopbackBackend"
     published: dict[str, int]
 

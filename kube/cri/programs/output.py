@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import deque
+from contextvars import Context
 from functools import partial
 from math import inf
 from typing import Final
@@ -51,7 +52,8 @@ class ProgramOutput:
 
 
 def _log_error(message: str) -> None:
-    get_logger(USER).error(message)
+    # Without the context, the line does not name the reconcile that once created the pod as its cause.
+    Context().run(get_logger(USER).error, message)
 
 
 class ContainerOutput:

@@ -105,7 +105,9 @@ class ClusterRouter(Router):
             raise LookupError(
                 f"{name} is not a name in the cluster: pass SERVICE, SERVICE.NAMESPACE or POD.SERVICE"
             )
-        await self._changes.wait_for_propagation(lambda: names.find_route(qualified, port).endpoints)
+        if not names.find_route(qualified, port).endpoints:
+            await self._changes.wait_for_propagation(lambda: names.find_route(qualified, port).endpoints)
+            await asyncio.sleep(self._stack.max_start_delay)  # a new pod without a probe may not listen yet
         if error := names.find_route(qualified, port).error:
             raise LookupError(error)
 
