@@ -40,6 +40,7 @@ validation:
 
 nav:
 - Home: README.md
+- Index: docs/README.md
 - Tutorial: docs/start/tutorial.md
 - Embed it in programs and tests:
   - Embedding: docs/start/embedding.md
@@ -50,6 +51,7 @@ nav:
   - Custom resource classes: docs/guides/custom-resources.md
   - Writing controllers: docs/guides/writing-controllers.md
   - Faults and time: docs/guides/test-bench.md
+  - Virtual time: docs/guides/virtual-time.md
   - Snapshots: docs/guides/snapshots.md
   - Writing webhooks: docs/guides/writing-webhooks.md
   - examples/cronjob/README.md
@@ -58,6 +60,7 @@ nav:
   - Testing webhooks: docs/guides/testing-webhooks.md
   - Scripted pods: docs/guides/scripted-pods.md
   - kube shake: docs/guides/shake.md
+  - Running in CI: docs/guides/ci.md
 - Use its API from any client:
   - The watch API: docs/start/watching.md
   - Replacing envtest: docs/start/envtest.md

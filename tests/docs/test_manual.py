@@ -49,8 +49,8 @@ def test_every_link_leads_to_a_file_and_a_heading() -> None:
     assert broken == []
 
 
-def test_the_readme_lists_every_page() -> None:
-    listed = {target for target, _ in links(REPOSITORY / "README.md")}
+def test_the_index_lists_every_page() -> None:
+    listed = {target for target, _ in links(DOCS / "README.md")}
     assert set(DOCS.glob("*/*.md")) - listed == set()
 
 

@@ -55,7 +55,7 @@ def run(*command):
 
 def test_the_readme_embeds_a_cluster_and_tests_a_rollout():
     program, test = re.findall(r"^```python\n(.*?)^```", README, re.MULTILINE | re.DOTALL)
-    assert len(run(sys.executable, "-c", program).split()) == 3
+    assert run(sys.executable, "-c", program).strip() == "hello, world"
     Path("test_web.py").write_text(test, encoding="utf-8")
     assert " passed" in run(*PYTEST)
 
