@@ -90,6 +90,17 @@ async def test_no_order_is_lost_in_a_rollout_and_a_partition_from_redis():
         assert await customer.list_unshipped(address) == []
 
 
+async def test_the_same_rules_work_on_real_nodes(real_node):
+    customer = Customer()
+    async with Cluster(
+        programs="programs.yaml", manifests="k8s", runtime="process", dns_upstreams=()
+    ) as cluster:
+        address = "{}:{}".format(*await cluster.address("api", 80))
+        async with customer.ordering(address):
+            pass
+        assert await customer.list_unshipped(address) == []
+
+
 @asynccontextmanager
 async def kube_up(folder):
     command = "-m kube up -f k8s --programs programs.yaml --nodes 1 --replicas 1 --port 0 -o json --data-dir"

@@ -21,7 +21,7 @@ _INHERITED_BY_HOST_IMAGES: Final = (
 """Other environment variables of this process may hold credentials."""
 _SCRIPTS_DIR_NAME: Final = "Scripts" if os.name == "nt" else "bin"
 _REFERENCE_PATTERN: Final = re.compile(r"\$\((\w+)\)")
-_POD_PORT_PATTERN: Final = re.compile(r"POD_PORT_([0-9]{1,5})")
+POD_PORT_PATTERN: Final = re.compile(r"POD_PORT_([0-9]{1,5})")
 _SERVICE_VARIABLE_PATTERN: Final = re.compile(r"(?!KUBERNETES_SERVICE_)\w+_SERVICE_(?:HOST|PORT\w*)")
 
 
@@ -107,7 +107,7 @@ def expand_references(text: str, variables: Mapping[str, str], port: Callable[[i
     """Replaces each ``$(NAME)`` in a rule's text. Unknown names stay, because they may be meant for a shell."""
 
     def replace(found: re.Match[str]) -> str:
-        if number := _POD_PORT_PATTERN.fullmatch(found[1]):
+        if number := POD_PORT_PATTERN.fullmatch(found[1]):
             return str(port(int(number[1])))
         return variables.get(found[1], found[0])
 

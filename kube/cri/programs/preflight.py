@@ -35,6 +35,13 @@ def _find_problem(rule: ImageRule) -> str:
         return f"there is no directory {rule.directory}"
     if rule.venv and not Path(entry_points.get_python(rule)).is_file():
         return f"{rule.venv} is not a virtual environment: create it with python -m venv"
+    for name in sorted(entry_points.list_references(rule)):
+        if (
+            name.startswith("POD_PORT")
+            and name[-1].isdigit()
+            and not entry_points.POD_PORT_PATTERN.fullmatch(name)
+        ):
+            return f"$({name}) is not a port of the pod: write it like $(POD_PORT_80)"
     variables = {**entry_points.build_base_environment(rule, os.environ), **rule.environment}
     if rule.app:
         return _find_module_problem(rule, variables)

@@ -67,6 +67,7 @@ def test_the_shorthand_for_host_images_leaves_the_simulated_nodes_of_a_mixed_clu
         ({"app": "absent:app"}, "there is no module absent in"),
         ({"app": "json.absent:app"}, "there is no module json.absent in"),
         ({"command": "a", "directory": "absent"}, "there is no directory"),
+        ({"command": "a $(POD_PORT80)", "host_image": True}, "is not a port of the pod"),
         ({"command": "a", "venv": "."}, "is not a virtual environment"),
         ({"command": "absent", "host_image": True}, 'the program "absent" is not found'),
     ],
