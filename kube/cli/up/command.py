@@ -85,8 +85,7 @@ GROUPS: Final = {
     "--data-dir",
     type=DATA_DIRECTORY,
     metavar="DIR",
-    help="Store everything in this directory, so that the next start continues with it. With --store, it holds "
-    "only the nodes and their volumes.  [default: in memory]",
+    help="Keep the data in this directory; with --store, only the nodes and their volumes.  [default: in memory]",
 )
 @click.option(
     "--from",

@@ -5,9 +5,10 @@ import time
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from kube.base.cache import memoize
 from kube.base.on_demand import LazyModule
 from kube.simulation.network.hosts import Process
 from kube.simulation.patches.loop import get_process
@@ -117,7 +118,7 @@ class _OpenDatabase:
                 connection.close()
 
 
-@lru_cache(64)
+@memoize(64)
 def _mix(mixin: type, base: type) -> type:
     """Puts the mixin between a user's subclass and sqlite3's class."""
     if base.__module__ == "sqlite3":

@@ -243,7 +243,10 @@ def test_a_program_that_does_not_exist() -> None:
         ("--test true --program a=operator operator", "give the operator's command once"),
         ("--test true --program operator", "--program takes IMAGE=COMMAND"),
         ("--test true --program a=b --program db", "a rule is IMAGE=COMMAND"),
-        ("--test true --host-image db operator", "host images need the runtime process or oci"),
+        (
+            "--test true --runtime containerd --host-image db operator",
+            "host images need the runtime process or oci",
+        ),
         ("--test true --budget soon operator", "budget must be a positive number"),
         ("--test true --ignore Site: operator", "give a kind, a field or both"),
         ("--test true --setup missing operator", "does not exist"),

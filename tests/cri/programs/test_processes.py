@@ -11,10 +11,11 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+from aiohttp import web
 
 from kube import Cluster
 from kube.cri.programs.control import ControlClient, ControlServer
-from kube.cri.programs.ports import PortPool
+from kube.cri.programs.ports import PortPool, has_listener
 from tests.cri.programs.workloads import (
     READY_WHEN_LISTENING,
     ask_name,
@@ -360,3 +361,32 @@ async def test_a_later_client_finds_a_service_whose_server_keeps_only_one_of_its
                 await cluster.client.apply(build_pod(name, image=image, env=env(DB_HOST="db")))
                 await wait_for_output(cluster, name)
             assert (await cluster.client.logs("late")).startswith("127.")
+
+
+async def test_a_pod_that_is_stopped_reads_the_rest_of_an_upload():
+    began, listening = asyncio.Event(), asyncio.Future()
+
+    async def echo(request):
+        began.set()
+        return web.Response(body=await request.read())
+
+    async def serve(pod):
+        app = web.Application()
+        app.router.add_post("/", echo)
+        listening.set_result(pod.port(8080))
+        await pod.serve(app, 8080)
+
+    async def send_slowly():
+        yield b"a"
+        await began.wait()
+        await cluster.client.delete("pod/web")
+        while has_listener(await listening):  # noqa: ASYNC110  # a port has no event
+            await asyncio.sleep(0.05)
+        yield b"b"
+
+    async with Cluster(programs={"web": serve}, manifests=build_pod(**SERVER)) as cluster:
+        await cluster.client.wait_for("pod/web", timeout=SECONDS)
+        async with aiohttp.request(
+            "POST", f"http://127.0.0.1:{await listening}/", data=send_slowly()
+        ) as response:
+            assert await response.text() == "ab"

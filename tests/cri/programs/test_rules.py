@@ -139,3 +139,9 @@ def test_patterns_are_ordered_by_specificity(step):
 )
 def test_variables_that_pods_may_set(variable, safe):
     assert is_safe_env_var(variable) is safe
+
+
+def test_a_relative_url_is_no_path_of_a_volume():
+    given = {"MEDIA_URL": "/media/", "MEDIA_ROOT": "/media/", "DB_URL": "sqlite:////media/db"}
+    rewritten = PortAndPathRewriter((), int, {"/media": "/host"}).rewrite_environment(given)
+    assert rewritten == {"MEDIA_URL": "/media/", "MEDIA_ROOT": "/host/", "DB_URL": "sqlite:////host/db"}
