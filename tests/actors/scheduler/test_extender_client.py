@@ -1,15 +1,18 @@
-"""The TLS settings of extenders."""
+"""Calls to extenders over HTTP."""
 
 import time
 
 import pytest
 from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
+from kube import Cluster
 from kube.actors.scheduler.extender_client import ExtenderClient
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
+from tests.cri.programs.workloads import build_pod
 
 
 async def test_two_extenders_at_one_address_have_their_own_authorities():
@@ -37,3 +40,20 @@ async def test_two_extenders_at_one_address_have_their_own_authorities():
     finally:
         await client.aclose()
         await runner.cleanup()
+
+
+async def test_a_pod_that_is_deleted_during_a_call_leaves_its_room_to_the_next():
+    async def approve(request):
+        asked = await request.json()
+        if asked["Pod"]["metadata"]["name"] == "first":
+            await cluster.client.delete("pod/first")
+            await cluster.client.create(build_pod("second", ports=ports))
+            await cluster.client.wait_for("pod/second", "create")
+        return web.json_response({"NodeNames": asked["NodeNames"]})
+
+    ports = [{"containerPort": 80, "hostPort": 80}]
+    async with RawTestServer(approve) as server:
+        extender = {"urlPrefix": str(server.make_url("")), "filterVerb": "filter", "nodeCacheCapable": True}
+        async with Cluster(scheduler_config={"extenders": [extender]}) as cluster:
+            await cluster.client.create(build_pod("first", ports=ports))
+            assert (await cluster.client.wait_for("pod/second")).spec.node_name == "node-0"

@@ -140,3 +140,13 @@ def test_a_pause_lasts_several_round_trips_to_the_store_up_to_a_limit(trial, lat
         return loop.time() - began
 
     assert run(main()) == pytest.approx(pause, abs=0.01)
+
+
+def test_a_nodes_heartbeat_passes_the_writes_that_wait(trial):
+    async def send_heartbeat():
+        await trial.backpressure.admit_request("flood", "nodes", "status", is_write=True)
+        trial.done.append("heartbeat")
+
+    found = trial.run(*trial.flood(1000, "nodes"), send_heartbeat())
+    assert "heartbeat" in found[0]
+    assert len(found) > 2
