@@ -7,14 +7,15 @@ single waiter. etcd's client libraries use the same keys, so they interoperate w
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation, wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.store.errors import (
+    Code,
     CompactedError,
     LeaseLostError,
     LeaseNotFoundError,
@@ -43,7 +44,12 @@ from kube.store.kv import (
     prefix_end,
 )
 
+T = TypeVar("T")
+
 _RETRY_SECONDS: Final = 0.1
+_DEFAULT_RETRY_PERIOD_SECONDS: Final = 30.0
+"""How long a lock without a timeout repeats requests that get no response."""
+_REVOKE_RETRY_PERIOD_SECONDS: Final = 10.0
 _TRUSTED_SHARE_OF_TTL: Final = 0.9
 """A holder that can't renew its lease gives up after this share of the TTL, so that it stops before its
 successor starts.
@@ -126,11 +132,13 @@ class LockWaiterQueue:
         )
         return (found.kvs[0] if found.kvs else None), found.revision
 
-    async def wait_until_first(self, waiter: HeldLock, seconds: float | None = None) -> None:
+    async def wait_until_first(
+        self, waiter: HeldLock, seconds: float | None = None, elapsed: float = 0.0
+    ) -> None:
         """Waits until all older keys are deleted. Raises LockLostError if the waiter's key is gone by then, and
-        TimeoutError if it would have to wait longer than ``seconds``.
+        TimeoutError if it would have to wait longer than ``seconds``, of which ``elapsed`` have passed.
         """
-        deadline = None if seconds is None else asyncio.get_running_loop().time() + seconds
+        deadline = None if seconds is None else asyncio.get_running_loop().time() + seconds - elapsed
         while True:
             previous, revision = await self.get_first_waiter_key(SortOrder.DESCEND, waiter.revision - 1)
             if previous is None:
@@ -194,9 +202,17 @@ async def hold_lock(
     """Implements ``StoreClient.lock`` and ``election``. Revoking the lease releases the lock."""
     lost = partial(LockLostError, name=name)
     queue = LockWaiterQueue(store, name, watch)
-    async with hold_lease(store, clock, ttl, lost) as lease:
-        held = await queue.enqueue(lease.id, value)
-        await queue.wait_until_first(held, seconds)
+    start = clock.monotonic()
+    deadline = start + (_DEFAULT_RETRY_PERIOD_SECONDS if seconds is None else seconds)
+    async with AsyncExitStack() as stack:
+        # A lease whose grant got no response has no keys, so it blocks nobody.
+        lease = await _retry(
+            clock, deadline, lambda: stack.enter_async_context(hold_lease(store, clock, ttl, lost))
+        )
+        held = await _retry(clock, deadline, lambda: queue.enqueue(lease.id, value))
+        await _retry(
+            clock, deadline, lambda: queue.wait_until_first(held, seconds, clock.monotonic() - start)
+        )
         async with _cancel_block_on_loss(_watch_holder_key(queue, clock, held), lost):
             yield held
         # The watch may not have reported a deletion yet.
@@ -206,6 +222,18 @@ async def hold_lock(
             return  # hold_lease tries again, and reports a failure
         if not released.succeeded:
             raise lost(_KEY_IS_GONE)
+
+
+async def _retry(clock: Clock, deadline: float, request: Callable[[], Awaitable[T]]) -> T:
+    """Repeats an idempotent request whose outcome is unknown, because another member may respond."""
+    while True:
+        try:
+            return await request()
+        except StoreError as error:
+            is_unanswered = error.maybe_applied and error.code is Code.UNAVAILABLE
+            if not is_unanswered or isinstance(error, StoppedError) or clock.monotonic() >= deadline:
+                raise
+        await clock.sleep(_RETRY_SECONDS)
 
 
 @asynccontextmanager
@@ -222,20 +250,28 @@ async def hold_lease(
         async with _cancel_block_on_loss(_renew_lease(store, clock, lease, requested_at), lost):
             yield lease
     finally:
-        was_gone = await finish_despite_cancellation(_revoke_lease(store, granting), name="lease")
+        was_gone = await finish_despite_cancellation(_revoke_lease(store, clock, granting), name="lease")
     if was_gone:
         raise lost(_LEASE_IS_GONE)
 
 
-async def _revoke_lease(store: Store, granting: "asyncio.Task[LeaseGrant]") -> bool:
+async def _revoke_lease(store: Store, clock: Clock, granting: "asyncio.Task[LeaseGrant]") -> bool:
     """Returns whether the lease had already ended."""
     await wait_for_task(granting)
     if granting.cancelled() or granting.exception() is not None:
         return False
+    lease = granting.result()
+    attempts = 0
+
+    async def revoke() -> None:
+        nonlocal attempts
+        attempts += 1
+        await store.revoke(lease.id)
+
     try:
-        await store.revoke(granting.result().id)
+        await _retry(clock, clock.monotonic() + min(lease.ttl, _REVOKE_RETRY_PERIOD_SECONDS), revoke)
     except LeaseNotFoundError:
-        return True
+        return attempts == 1  # otherwise, an earlier attempt may have revoked it
     except StoreError as error:
         get_logger(USER).warning("a lease could not be revoked, and lasts until it expires", error=str(error))
     return False

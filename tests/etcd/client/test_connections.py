@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -335,3 +335,17 @@ async def test_a_response_may_be_larger_than_the_flow_control_window(server: Ser
         values = {b"k%d" % number: bytes([number]) * (connection.STREAM_WINDOW // 2) for number in range(3)}
         await asyncio.gather(*(store.put(key, value) for key, value in values.items()))
         assert await store.get(b"k", prefix=True) == values
+
+
+@pytest.mark.long
+async def test_a_lock_survives_a_frozen_member(three_etcds: EtcdCluster) -> None:
+    async with connected(*three_etcds.endpoints, seconds=1.0) as store:
+        responded = set()
+        while len(responded) < 3:  # a member without a connection would get no request
+            with suppress(StoreError):
+                responded.add((await store.status()).member)
+                await store.current_revision()
+        with frozen(three_etcds.find_leader()):
+            for _ in range(3):
+                async with store.lock("job", ttl=120, timeout=60) as held:
+                    assert held.key.startswith(b"job/")
