@@ -23,6 +23,11 @@ backing off.
 """
 _UNIX: Final = "unix:"
 _NO_RESPONSE: Final = "the member did not respond"
+_TLS_REMEDY: Final = "If it uses TLS, pass its CA (ca_file=, or --store-cafile for kube up)"
+_CERTIFICATES_REMEDY: Final = (
+    "Check that it uses TLS, and check the CA and the client certificate (ca_file=, cert_file= and key_file=, "
+    "or --store-cafile, --store-certfile and --store-keyfile for kube up)"
+)
 
 
 class Endpoint:
@@ -77,7 +82,8 @@ class Endpoint:
             connection.close(_NO_RESPONSE)
             raise
         if connection.close_reason:
-            raise ConnectionError(connection.close_reason)
+            remedy = _TLS_REMEDY if self._tls is None else _CERTIFICATES_REMEDY
+            raise ConnectionError(f"{connection.close_reason}. {remedy}")
 
     async def _open_connection(self) -> GrpcConnection:
         loop, tls = asyncio.get_running_loop(), self._tls
@@ -100,6 +106,8 @@ class Endpoint:
                     GrpcConnection, str(address[0]), int(port), ssl=tls, server_hostname=name
                 )
                 return (await opening)[1]
+            except ssl.SSLError as error:
+                errors.append(f"{error}. {_CERTIFICATES_REMEDY}")
             except OSError as error:
                 errors.append(str(error) or type(error).__name__)
         raise ConnectionError("; ".join(errors))

@@ -67,6 +67,9 @@ class AccessDeniedError(StoreError):
 class PermissionDeniedError(AccessDeniedError):
     """The user has logged in, but none of its roles allows the request."""
 
+    def __str__(self) -> str:
+        return f"{self.detail}: check the user and the prefix in the store's URL, or grant access with etcdctl role grant-permission"
+
 
 class StaleTokenError(AccessDeniedError):
     """The token has expired, or etcd's users have changed. The request was not applied, and a client with a

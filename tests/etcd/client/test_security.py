@@ -75,12 +75,15 @@ async def test_an_untrusted_certificate_is_refused_with_the_reason(
     secure: Server, pki: Path, stranger: Path
 ) -> None:
     assert "CERTIFICATE_VERIFY_FAILED" in await refusal(with_files(secure, stranger, pki))
-    for config in (
-        with_files(secure, pki, None),
-        with_files(secure, pki, stranger),
-        parse_url(f"etcd://{secure.endpoint}"),
+    for config, remedy in (
+        (with_files(secure, stranger, pki), "--store-cafile"),
+        (with_files(secure, pki, None), "--store-certfile"),
+        (with_files(secure, pki, stranger), "--store-certfile"),
+        (parse_url(f"etcd://{secure.endpoint}"), "If it uses TLS"),
     ):
-        assert secure.endpoint in await refusal(config)
+        message = await refusal(config)
+        assert secure.endpoint in message
+        assert remedy in message
 
 
 async def test_invalid_certificates(tmp_path: Path, pki: Path) -> None:
@@ -114,7 +117,7 @@ async def test_users_and_their_permissions(server: Server) -> None:
         store._client._token = "gone.7"  # as after a restart of etcd, which loses its tokens
         assert (await store.range(b"/k")).count == 1
     async with connected(parse_url(f"etcd://kube:pass%40word@{server.endpoint}")) as store:
-        with pytest.raises(AccessDeniedError, match="permission denied"):
+        with pytest.raises(AccessDeniedError, match="permission denied: check the user and the prefix"):
             await store.put(b"/others", b"")
         with pytest.raises(AccessDeniedError, match="permission denied"):
             await (await store.watch(b"/others", b"", 2)).next()
