@@ -287,7 +287,11 @@ class ControlPlaneRegistry:
             )
 
     async def _find_predecessor(self, table: Table, former_place: str) -> ControlPlaneRegistration | None:
-        for place in (self.own.place, former_place):
+        places = [self.own.place, former_place]
+        if former_place == IN_STORE_PROCESS:
+            # The directory had nodes before it got its identity, so it may have lost an earlier identity.
+            places[1:1] = [each.place for each in table if each.location == self.own.location]
+        for place in places:
             for each in table:
                 if each.place != place:
                     continue

@@ -105,8 +105,12 @@ class RestartCleanup:
         await self._correct_pods(pods, names, is_alone=False)
         await self._retire_nodes(nodes)
         if evict:
-            _warn_of_dropped_nodes(nodes)
-            await self._evict_pods(pods, names)
+            get_logger(USER).warning(
+                "this store was moved from a data directory, whose nodes and volumes are not available here. "
+                "Pods without a PVC are replaced. To get the others back, start with that --data-dir or data_dir=",
+                nodes=len(names),
+            )
+            await self._evict_pods([each for each in pods if not _has_claim(each)], names)
 
     async def _correct_pods(self, pods: Sequence[Pod], ended: Collection[str], *, is_alone: bool) -> None:
         lost = [each for each in pods if each.spec.node_name in ended]
@@ -259,6 +263,10 @@ def _has_simulated_container(pod: Pod) -> bool:
 
 def _list_owner_uids(owned: Pod | ReplicaSet) -> list[str]:
     return [each.uid for each in owned.metadata.owner_references if each.controller]
+
+
+def _has_claim(pod: Pod) -> bool:
+    return any(each.persistent_volume_claim for each in pod.spec.volumes)
 
 
 def _is_replaceable(pod: Pod) -> bool:

@@ -30,6 +30,12 @@ from kube.store.wal.syncer import Syncer, ThreadedIoExecutor
 
 STORE_FILE = "store.json"
 STORE_FILE_TMP = f"{STORE_FILE}.tmp"
+_EXTERNAL_FORMAT = 1000
+"""Marks a directory whose store is elsewhere. It is a format, because older releases ignore unknown fields."""
+
+
+class ExternalStoreError(DataDirectoryError):
+    """A built-in store in this directory would be empty or out of date."""
 
 
 class StoreMetadataFile(msgspec.Struct, frozen=True):
@@ -415,6 +421,10 @@ def read_store_file(disk: WalDisk) -> StoreMetadataFile | None:
         ) from None
     finally:
         file.close()
+    if stored.format == _EXTERNAL_FORMAT:
+        raise ExternalStoreError(
+            f"{disk.path} belongs to a cluster in an external store: use that store, or name another directory"
+        )
     if stored.format > codec.FORMAT:
         raise DataDirectoryError(
             f"{disk.path} was written in format {stored.format}, but this version reads only formats up to "
@@ -423,6 +433,13 @@ def read_store_file(disk: WalDisk) -> StoreMetadataFile | None:
     if stored != stored.with_crc():
         raise DataDirectoryError(f"the data directory can't be trusted: {disk.path}/{STORE_FILE} is damaged")
     return stored
+
+
+def mark_store_external(disk: WalDisk) -> None:
+    """Keeps every release from opening or creating a store in this directory, which must be locked."""
+    with contextlib.suppress(ExternalStoreError):
+        stored = read_store_file(disk) or StoreMetadataFile(0, (), complete=True)
+        _write_store_file(disk, msgspec.structs.replace(stored, format=_EXTERNAL_FORMAT))
 
 
 def _write_store_file(disk: WalDisk, stored: StoreMetadataFile) -> None:

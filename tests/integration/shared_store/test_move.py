@@ -1,6 +1,7 @@
 """A cluster moves from its data directory to another store."""
 
 import asyncio
+import json
 import re
 import shutil
 import subprocess
@@ -11,6 +12,7 @@ import pytest
 
 from kube import Client, Cluster, ConfigurationError, open_store
 from kube.api.helpers.pods import is_pod_ready
+from kube.store import codec
 from kube.store.wal.disk import DataDirectoryError
 from tests.cluster.test_cluster import deployment
 from tests.e2e.harness import REPOSITORY, interrupt, kube, said
@@ -88,19 +90,49 @@ async def test_a_directory_whose_last_write_was_not_moved_is_refused(tmp_path, c
     async with open_store(tmp_path / "data") as own:
         await (own.put(b"/app/row", b"1") if change == "put" else own.delete(key))
     async with open_store(tmp_path / "moved") as store:
-        with pytest.raises(DataDirectoryError, match="was not moved"):
+        with pytest.raises(DataDirectoryError, match=r"was not moved.*move store\.json"):
             await Cluster(store=store, data_dir=tmp_path / "data").start()
+    async with open_store() as unrelated:
+        with pytest.raises(DataDirectoryError, match=r"was not moved.*this directory first$"):
+            await Cluster(store=unrelated, data_dir=tmp_path / "data").start()
     async with Cluster(data_dir=tmp_path / "data"):
         pass
 
 
-async def test_without_the_directory_only_pods_without_volumes_run_again(tmp_path):
+async def test_without_the_directory_only_pods_without_volumes_run_again(tmp_path, caplog):
     async with Cluster(data_dir=tmp_path, manifests=[build_database(), deployment("web", 1)]) as cluster:
         await cluster.client.wait_for("statefulset/db")
         await cluster.client.wait_for("deployment/web")
     async with open_store(tmp_path) as store, Cluster(store=store) as cluster:
         await cluster.client.wait_for("deployment/web")
+        assert (await cluster.client.get("pod/db-0")).spec.node_name == "node-0"
+        assert "start with that --data-dir" in caplog.text
         (ready,) = filter(is_pod_ready, await cluster.client.list("pods"))
         assert (ready.metadata.name[:3], ready.spec.node_name) == ("web", "node-1")
         with pytest.raises(ConfigurationError, match="in another data directory"):
             await cluster.add_node("node-0")
+
+
+async def test_the_backup_of_a_move_can_be_restored_again(tmp_path):
+    async with Cluster(data_dir=tmp_path / "data"):
+        pass
+    for name in ("first", "second"):
+        shutil.copytree(tmp_path / "data", tmp_path / name)
+    for name in ("first", "second", "second"):
+        async with (
+            open_store(tmp_path / name) as store,
+            Cluster(store=store, data_dir=tmp_path / "data") as cluster,
+        ):
+            assert set(cluster.nodes) == {"node-0"}
+
+
+async def test_no_release_opens_the_stale_store_of_a_moved_directory(tmp_path):
+    async with Cluster(data_dir=tmp_path / "data"):
+        pass
+    shutil.copytree(tmp_path / "data", tmp_path / "moved")
+    async with open_store(tmp_path / "moved") as store, Cluster(store=store, data_dir=tmp_path / "data"):
+        pass
+    assert json.loads((tmp_path / "data" / "store.json").read_bytes())["format"] > codec.FORMAT
+    with pytest.raises(DataDirectoryError, match="in an external store"):
+        async with open_store(tmp_path / "data"):
+            pass
