@@ -220,6 +220,7 @@ class Cluster:
             *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
             *(_RESTART_MODULES if config.has_lasting_store or config.is_store_shared else ()),
+            *(("kube.cluster.node_owner",) if config.listen else ()),
         )
         if any(rule.is_process for rule in config.image_rules) and not isinstance(config.clock, LoopClock):
             await run_in_thread(lambda: preflight.check_rules(config.image_rules))
@@ -316,6 +317,7 @@ class Cluster:
             steps.begin_startup_step("the scheduler was", is_leader_election_request)
             await steps.wait_until_done_or_blocked(self.start_component(SCHEDULER_NAME))
         steps.begin_startup_step("the containers' runtimes were")
+        machines.watch_for_takeovers()
         await self._start_nodes(machines)
         machines.report_process_limits()
         if self._peers is not None:

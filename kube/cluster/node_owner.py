@@ -4,6 +4,7 @@ the Node names their process.
 
 import asyncio
 import os
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 from socket import gethostname
@@ -120,3 +121,38 @@ class OwnerWatcher(Actor[ObjectChanged]):
 
     def _is_taken(self, node: Node) -> bool:
         return node.metadata.annotations.get(OWNER, self._owner) != self._owner
+
+
+class TakeoverWatcher(Actor[ObjectChanged]):
+    """Stops a node of a control plane when ``kube join`` or ``kube kubelet`` takes it."""
+
+    def __init__(
+        self, client: TypedClient, is_running: Callable[[str], bool], stop: Callable[[str], Awaitable[None]]
+    ) -> None:
+        self._client = client
+        self._is_running = is_running
+        self._stop_node = stop
+        self._is_synced = False
+
+    def on_start(self) -> None:
+        start_informer_for_actor(self, self._client, Node)
+
+    async def receive(self, message: ObjectChanged) -> None:
+        self._is_synced |= message.old is None and message.new is None
+        owner = _get_owner(message.new)
+        # Only a change counts, because a Node from a snapshot may name its original's owner.
+        if not self._is_synced or owner in ("", _get_owner(message.old)):
+            return
+        name = message.new.metadata.name
+        with suppress(ApiError):  # add_node may have taken the node back since this event
+            owner = _get_owner(await self._client.get(Node, name))
+        if owner and self._is_running(name):
+            get_logger(USER).error(
+                f"the node {name} stops here, because another process took it over: give each node its own name",
+                owner=owner,
+            )
+            await self._stop_node(name)
+
+
+def _get_owner(node: Node | None) -> str:
+    return "" if node is None else node.metadata.annotations.get(OWNER, "")

@@ -148,6 +148,15 @@ class ClusterNodes:
             )
             self._system.components.spawn(create, name="program-limits")
 
+    def watch_for_takeovers(self) -> None:
+        if self._config.is_store_shared or self._config.listen:
+            from kube.cluster.node_owner import TakeoverWatcher  # noqa: PLC0415  # lazy import: no node can join a private cluster
+
+            create = partial(
+                TakeoverWatcher, self._api.reader, lambda name: name in self._nodes, self.remove_node
+            )
+            self._system.components.spawn(create, name="node-takeovers")
+
     async def take_over_joined_nodes(self, names: Collection[str]) -> None:
         """Raises ConfigurationError if ``kube join`` or ``kube kubelet`` runs one of these nodes."""
         from kube.cluster import node_owner  # noqa: PLC0415  # lazy import: a new cluster has no such nodes

@@ -68,8 +68,24 @@ async def test_a_directory_works_only_once_and_only_with_its_store(store, tmp_pa
     with pytest.raises(DataDirectoryError, match="in an external store"):
         await Cluster(data_dir=tmp_path / "data").start()
     async with open_store() as empty:
-        with pytest.raises(DataDirectoryError, match="another cluster"):
+        with pytest.raises(DataDirectoryError, match=r"another cluster.*name another directory$"):
             await Cluster(store=empty, data_dir=tmp_path / "data").start()
+
+
+async def test_a_directory_that_lost_its_identity_gets_its_nodes_back_but_an_empty_one_does_not(
+    store, tmp_path
+):
+    database, path = Database(), tmp_path / "data"
+    for rows in (1, 2):
+        async with Cluster(
+            store=store, data_dir=path, programs=database.programs, manifests=build_database()
+        ) as cluster:
+            assert set(cluster.nodes) == {"node-0"}
+            assert await database.count_rows_at_next_start() == rows
+        (path / "control-plane.json").unlink()
+    path.rename(tmp_path / "elsewhere")
+    async with Cluster(store=store, data_dir=path) as cluster:
+        assert set(cluster.nodes) == {"node-1"}
 
 
 async def test_a_node_passes_to_another_control_plane_only_when_it_does_not_run(store):
@@ -195,3 +211,13 @@ async def test_a_standalone_node_yields_to_a_new_owner_and_replaces_a_silent_one
         assert is_node_ready(await cluster.client.get("node/a"))
         async with run_standalone_node(cluster):
             assert "elsewhere" not in (await cluster.client.get("node/a")).metadata.annotations[OWNER]
+
+
+async def test_a_control_plane_stops_a_node_that_a_standalone_node_has_taken(monkeypatch, caplog):
+    monkeypatch.setattr("kube.cluster.node_owner.SILENCE_SECONDS", 0)
+    async with Cluster(nodes=[*NAMED, KubeletConfig(node_name="b")], listen=LISTEN) as cluster:
+        async with run_standalone_node(cluster, "other"), run_standalone_node(cluster):
+            await wait_until(lambda: set(cluster.nodes) == {"b"})
+        await cluster.add_node("a")
+        assert set(cluster.nodes) == {"a", "b"}
+        assert caplog.text.count("stops here") == 1
