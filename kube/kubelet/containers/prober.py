@@ -66,12 +66,18 @@ class ProbeState(Struct):
     seconds: Histogram | None = None
     """A histogram of how long the successful probes took, or None if no duration has been recorded."""
 
+    @property
+    def _period(self) -> int:
+        return self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
+
+    def record_start(self, now: float) -> None:
+        """Drops the attempts that were missed before this one, for example during the startup probe."""
+        if self.due + self._period <= now:
+            self.due = now
+
     def schedule_next_probe(self, now: float) -> None:
-        """Schedules the next attempt."""
-        period = self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
-        self.due += period
-        if self.due <= now:
-            self.due = now + period
+        """If an attempt outlasts its period, the next one is due immediately, because a Go ticker keeps one tick."""
+        self.due += self._period * max(1, (now - self.due) // self._period)
 
     def record_duration(self, seconds: float) -> None:
         if self.seconds is None:

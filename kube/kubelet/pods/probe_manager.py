@@ -144,6 +144,7 @@ class ProbeManager:
         recorded.
         """
         kind, clock = prober.kind, self._node.steady
+        prober.record_start(clock.now())
         try:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
         except RuntimeServiceError as error:

@@ -1,9 +1,13 @@
 """Probes: thresholds, order and timing."""
 
+import asyncio
+
 import pytest
 
 from kube.api.types.core_v1 import Container, EnvVar, ExecAction, Probe
 from kube.kubelet.containers.prober import ContainerProbes, ProbeState
+from kube.testing.seeded_run import SeededRun
+from tests.cri.programs.workloads import build_pod
 
 THRICE = Probe(period_seconds=5, success_threshold=2, failure_threshold=3)
 
@@ -32,6 +36,7 @@ def test_a_probe_runs_once_a_period_even_after_missed_ones():
     prober = ProbeState("Readiness", THRICE, 10.0, good=False)
     prober.record_result(success=True, now=10.0)
     assert prober.due == 15.0
+    prober.record_start(33.0)
     prober.record_result(success=True, now=33.0)
     assert prober.due == 38.0
 
@@ -71,3 +76,18 @@ def test_a_command_has_the_values_of_the_pods_own_variables():
     )
     [prober] = ContainerProbes(container, 0.0).probers
     assert prober.probe.exec.command == ("test", "blue", "$(SECRET)", "$(COLOR)")
+
+
+@pytest.mark.parametrize(("timeout", "interval"), [(2, 5), (5, 5), (8, 8)])
+def test_a_probe_that_outlasts_its_period_is_repeated_immediately(timeout, interval):
+    class Silent(asyncio.Protocol):
+        def connection_made(self, _):
+            times.append(asyncio.get_running_loop().time())
+
+    async def web(_):
+        await (await asyncio.get_running_loop().create_server(Silent, "0.0.0.0", 80)).serve_forever()
+
+    times = []
+    pod = build_pod(readinessProbe={"httpGet": {"port": 80}, "periodSeconds": 5, "timeoutSeconds": timeout})
+    SeededRun(0, is_verbose=False, programs={"web": web}, manifests=pod).call(lambda: asyncio.sleep(60), {})
+    assert times[3] - times[0] == pytest.approx(3 * interval, abs=0.5)
