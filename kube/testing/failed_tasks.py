@@ -4,22 +4,32 @@ import asyncio
 import gc
 import inspect
 import logging
+import sys
 import traceback
+from contextlib import ExitStack
 from contextvars import Context
 from functools import partial
+from socketserver import BaseServer
 from typing import Any, Final, Self
+from wsgiref.handlers import BaseHandler
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.network.hosts import Process, find_process
-from kube.simulation.scope import is_user_code
+from kube.simulation.scope import SCOPE, is_user_code
 
 _RETRIEVAL_SECONDS: Final = 0.01
 """A task that awaits another one gets its exception within this time."""
 _SERVER_LOGGERS: Final = ("aiohttp.server", "uvicorn.error", "hypercorn.error", "websockets.server")
 """These servers catch the exceptions of their handlers, and only log them."""
-_DISCONNECTS: Final = ("ConnectionReset", "ConnectionClosed", "ClientConnectionReset", "ClientDisconnect")
+_DISCONNECTS: Final = (
+    "BrokenPipe",
+    "ConnectionReset",
+    "ConnectionClosed",
+    "ClientConnectionReset",
+    "ClientDisconnect",
+)
 
 
 class FailedTasks:
@@ -28,6 +38,7 @@ class FailedTasks:
     def __init__(self, loop: VirtualTimeLoop) -> None:
         self._loop = loop
         self._context = Context()
+        self._hooks = ExitStack()
         self._failed: dict[asyncio.Future[Any], Process | None] = {}
         self._own_errors: dict[int, BaseException] = {}
         """The exceptions of the test's own tasks, handled or not, by ``id``."""
@@ -46,11 +57,25 @@ class FailedTasks:
     def __enter__(self) -> Self:
         for name in _SERVER_LOGGERS:
             logging.getLogger(name).addFilter(self._on_log_record)
+            self._hooks.callback(logging.getLogger(name).removeFilter, self._on_log_record)
+        self._wrap_error_handler(BaseServer, "handle_error")
+        self._wrap_error_handler(BaseHandler, "log_exception")
         return self
 
     def __exit__(self, *_: object) -> None:
-        for name in _SERVER_LOGGERS:
-            logging.getLogger(name).removeFilter(self._on_log_record)
+        self._hooks.close()
+
+    def _wrap_error_handler(self, owner: type, name: str) -> None:
+        """The standard library's servers print their handlers' exceptions without a logger."""
+        original = getattr(owner, name)
+
+        def handle(*arguments: Any, **options: Any) -> None:
+            if SCOPE.loop is self._loop:
+                self._on_handler_error(sys.exception())
+            original(*arguments, **options)
+
+        setattr(owner, name, handle)
+        self._hooks.callback(setattr, owner, name, original)
 
     def _follow(self, future: asyncio.Future[Any]) -> None:
         creator = CURRENT_PROCESS.get()
@@ -90,15 +115,14 @@ class FailedTasks:
     def _on_log_record(self, record: logging.LogRecord) -> bool:
         error = record.exc_info[1] if record.exc_info else None
         is_on_loop = asyncio._get_running_loop() is self._loop  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
-        # A handler is not at fault if its client disappears.
-        if (
-            is_on_loop
-            and error
-            and record.levelno >= logging.ERROR
-            and not type(error).__name__.startswith(_DISCONNECTS)
-        ):
-            self._on_unhandled_error({"exception": error})
+        if is_on_loop and record.levelno >= logging.ERROR:
+            self._on_handler_error(error)
         return True
+
+    def _on_handler_error(self, error: BaseException | None) -> None:
+        # A handler is not at fault if its client disappears.
+        if not type(error).__name__.startswith(_DISCONNECTS):
+            self._on_unhandled_error({"exception": error})
 
     def collect(self) -> list[BaseException]:
         """Logs the exceptions that nothing has retrieved, and returns those of the test's own work."""

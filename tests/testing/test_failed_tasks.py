@@ -1,6 +1,9 @@
 import asyncio
+import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from http.server import HTTPServer, ThreadingHTTPServer
+from wsgiref.simple_server import make_server
 
 import pytest
 from aiohttp import web
@@ -58,6 +61,14 @@ def serve_http():
     return asyncio.get_running_loop().create_server(web.Server(lambda _: fail("background")), "localhost", 80)
 
 
+async def call_blocking_server(server):
+    with server:
+        _, writer = await asyncio.open_connection("localhost", 80)
+        writer.write(b"GET / HTTP/1.0\r\n\r\n")
+        await asyncio.to_thread(server.handle_request)
+        writer.close()
+
+
 BACKGROUND_WORK = {
     "gather": lambda _: asyncio.gather(fail("background")),
     "shield": lambda _: asyncio.shield(fail("background")),
@@ -68,6 +79,10 @@ BACKGROUND_WORK = {
     "submit": lambda _: ThreadPoolExecutor().submit(raise_error),
     "stream handler": lambda loop: loop.create_task(call_failing_server(serve_streams)),
     "HTTP handler": lambda loop: loop.create_task(call_failing_server(serve_http)),
+    "http.server": lambda loop: loop.create_task(
+        call_blocking_server(ThreadingHTTPServer(("", 80), raise_error))
+    ),
+    "wsgiref": lambda loop: loop.create_task(call_blocking_server(make_server("", 80, raise_error))),
 }
 
 
@@ -92,3 +107,12 @@ async def test_a_failure_that_is_handled_later_does_not_fail_the_test(name):
     await asyncio.sleep(5)
     with pytest.raises(KeyError):
         work.result()
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_a_handler_that_loses_its_client_does_not_fail_the_test():
+    def handle(connection, *_):
+        connection.shutdown(socket.SHUT_WR)
+        connection.send(b"late")
+
+    await call_blocking_server(HTTPServer(("", 80), handle))
