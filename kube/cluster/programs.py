@@ -62,7 +62,7 @@ class ClusterPrograms:
     def _create_network(self, nodes: Mapping[str, KubeletNode]) -> PodNetwork:
         # The virtual-time loop has its own network, in a layer that this one can't import.
         if create := getattr(asyncio.get_running_loop(), "create_pod_network", None):
-            network = create(self._system, self._api.reader, nodes)
+            network = create(self._system, self._api.reader, nodes, self._config.image_rules)
         else:
             rules = self._config.image_rules
             local = LocalNodes(nodes, self.real_nodes, partial(has_rule, rules))

@@ -51,9 +51,7 @@ def show_each_failure_once(stats: dict[str, list[Any]]) -> Iterator[None]:
         failed[:] = complete
 
 
-def show_real_servers(reporter: Any) -> None:
+def show_notes(reporter: Any) -> None:
     reports = [report for each in reporter.stats.values() for report in each]
-    for address in sorted({each for report in reports for each in getattr(report, "kube_real_servers", ())}):
-        reporter.write_line(
-            f"kube_simulation: the real server at {address} has its own clock and data, so a seed may not replay."
-        )
+    for note in sorted({each for report in reports for each in getattr(report, "kube_notes", ())}):
+        reporter.write_line(f"kube_simulation: {note}")

@@ -46,8 +46,8 @@ class SeededRun:
     ) -> None:
         self.report = ""
         """The timeline up to the end of the test, without the cluster's shutdown."""
-        self.real_servers: list[str] = []
-        """The addresses of those that the run has reached."""
+        self.notes: list[str] = []
+        """Lines for pytest's summary. As warnings, they would fail the tests that turn warnings into errors."""
         self.is_invalid = False
         """Whether the simulation has failed the run, whatever the test itself did."""
         self._create_loop = partial(create_loop, seed, patch=patch, fresh_modules=fresh_modules)
@@ -64,7 +64,10 @@ class SeededRun:
         try:
             run_strictly(self._run_with_cluster(loop, test, arguments), loop)
         finally:
-            self.real_servers = [f"{host}:{port}" for host, port in loop.network.real_servers.used]
+            self.notes = loop.network.rule_usage.describe_unused_rules() + [
+                f"the real server at {host}:{port} has its own clock and data, so a seed may not replay."
+                for host, port in loop.network.real_servers.used
+            ]
             self.is_invalid = loop.findings.failure is not None
             # Several uvicorn servers restore these in the wrong order, and Ctrl-C would no longer stop pytest.
             for number, handler in handlers.items():
@@ -93,6 +96,8 @@ class SeededRun:
             if errors:
                 errors[0].add_note("It was raised in the test's own background work, and nothing handled it.")
                 raise errors[0]
+            if loop.network.rule_usage.has_pending_imports():
+                await asyncio.sleep(self._start_delay)  # only the import shows whether module:name exists
 
     async def _run_with_timeout(self, test: _Test, arguments: dict[str, Any]) -> None:
         """A cluster always has timers, so without a limit a test that hangs would run forever."""

@@ -12,13 +12,13 @@ from typing import Any, Final
 
 import pytest
 
-from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_real_servers
+from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_notes
 
 _MARKER: Final = "kube_simulation"
 _DEFAULT_SEEDS: Final = 20
 _FUNCTION_STASH_KEY: Final = pytest.StashKey[Any]()
 _TIMELINE_STASH_KEY: Final = pytest.StashKey[str]()
-_SERVERS_STASH_KEY: Final = pytest.StashKey[list[str]]()
+_NOTES_STASH_KEY: Final = pytest.StashKey[list[str]]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -130,7 +130,7 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
             raise RuntimeError(f"a container raised {error!r}: skip or xfail in the test itself") from error
         raise
     finally:
-        item.stash[_SERVERS_STASH_KEY] = run.real_servers
+        item.stash[_NOTES_STASH_KEY] = run.notes
     return True
 
 
@@ -146,7 +146,7 @@ def pytest_runtest_makereport(
     if result.when != "call" or _FUNCTION_STASH_KEY not in item.stash:
         return result
     # Further attributes of a report reach the main process of pytest-xdist.
-    vars(result)["kube_real_servers"] = item.stash.get(_SERVERS_STASH_KEY, [])
+    vars(result)["kube_notes"] = item.stash.get(_NOTES_STASH_KEY, [])
     if result.failed and call.excinfo is not None:
         vars(result)["kube_seed"] = _get_seed(item)
         vars(result)["kube_failure"] = identify_failure(item.nodeid, _get_seed(item), call.excinfo.value)
@@ -168,4 +168,4 @@ def pytest_runtest_makereport(
 def pytest_terminal_summary(terminalreporter: Any) -> Generator[None, None, None]:
     with show_each_failure_once(terminalreporter.stats):
         yield
-    show_real_servers(terminalreporter)
+    show_notes(terminalreporter)

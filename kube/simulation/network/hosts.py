@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import itertools
+import re
 import signal
 import sys
 from collections.abc import Awaitable, Callable, Mapping
@@ -20,6 +21,10 @@ if TYPE_CHECKING:
 Address = tuple[str, int]
 
 _EPHEMERAL_PORTS: Final = range(32768, 61000)
+_SEARCHED_LOG_LINES: Final = 100
+_MAX_CAUSE_CHARACTERS: Final = 400
+_EXCEPTION_GROUP_MARGIN: Final = re.compile(r"^ +(?:\| |\+-.*)", re.MULTILINE)
+_TRACEBACK_FRAMES: Final = re.compile(r'^  File ".*\n(?: .*\n)*', re.MULTILINE)
 
 
 class Host:
@@ -119,19 +124,18 @@ class Process:
         return main.result() if main.done() else KILLED_EXIT_CODE
 
     async def _run_until_exit(self, function: Callable[[], Awaitable[int]], log: "ContainerLog") -> int:
+        code = 0
         try:
             if self._start_delay:
                 await asyncio.sleep(self._start_delay)
             self._timeline.record(f"{self.name} began to run its code", self.host.name)
             if code := await function():
-                lines = log.available_line_range()
-                last = log.read_line(lines[-1]).text.decode(errors="replace").strip() if lines else "no log"
-                self._timeline.record_failure(f"{self.name} failed with exit code {code}: {last}")
+                self._timeline.record_failure(f"{self.name} failed with exit code {code}: {_find_cause(log)}")
             return code
         finally:
             if not self.has_ended:
                 self.before_exit()
-            self._end("exited")
+            self._end_with_code(self.exit_code or code)
 
     def exit(self, code: object, *, is_immediate: bool = False) -> None:
         """Implements ``sys.exit`` in a task or callback, after which ``asyncio.run`` would cancel the main
@@ -143,7 +147,7 @@ class Process:
         if self.exit_code:
             self._timeline.record_failure(f"{self.name} called exit({code!r})")
         if is_immediate:
-            self._end("exited")
+            self._end_with_code(self.exit_code)
         else:
             self._main.cancel()
 
@@ -154,6 +158,10 @@ class Process:
     def kill(self) -> None:
         """Stops the process's code where it is, and resets its connections. Idempotent."""
         self._end("was killed", is_killed=True)
+
+    def _end_with_code(self, code: int) -> None:
+        # A shortened timeline may show this entry without the failure before it.
+        self._end(f"exited with code {code}" if code else "exited")
 
     def _end(self, how: str, *, is_killed: bool = False) -> None:
         if self.has_ended:
@@ -170,6 +178,17 @@ class Process:
         for task in self._frozen_tasks:
             task.cancel()  # it stays frozen, but gives up its place in the queues and locks that it waits for
         self._end_event.set()
+
+
+def _find_cause(log: "ContainerLog") -> str:
+    """Returns the exception that the log ends with, on one line, or else the log's last line."""
+    lines = [log.read_line(index) for index in log.available_line_range()[-_SEARCHED_LOG_LINES:]]
+    if not lines:
+        return "no log"
+    latest = [each.text.decode(errors="replace") for each in lines if each.time == lines[-1].time]
+    parts = _TRACEBACK_FRAMES.split(_EXCEPTION_GROUP_MARGIN.sub("", "".join(latest)))
+    cause = parts[-1] if len(parts) > 1 else latest[-1]
+    return " ".join(cause.split())[:_MAX_CAUSE_CHARACTERS]
 
 
 def find_process(task: asyncio.Task[Any]) -> Process | None:

@@ -28,7 +28,8 @@ _DNS_POD: Final = NetworkPolicyPodInfo(
 
 
 class ClusterObjects:
-    def __init__(self, timeline: Timeline) -> None:
+    def __init__(self, timeline: Timeline, images: set[str]) -> None:
+        """The images of all pods are added to ``images``."""
         self.names = ServiceRoutes()
         self.pods: dict[str, Pod] = {}
         """The pods by UID."""
@@ -47,6 +48,7 @@ class ClusterObjects:
             Pod: self._on_pod_changed,
         }
         self._timeline = timeline
+        self._images = images
         self._namespace_labels: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
 
@@ -139,6 +141,7 @@ class ClusterObjects:
         if new is None:
             return
         self.pods[new.metadata.uid] = new
+        self._images.update(each.image for each in (*new.spec.init_containers, *new.spec.containers))
         if new.status.pod_ip and not new.spec.host_network:
             self.pod_ips[new.status.pod_ip] = new.metadata.name, new.spec.node_name
         if old is not None and _describe_state(old) != _describe_state(new):

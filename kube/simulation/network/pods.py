@@ -10,6 +10,7 @@ from kube.actors.network.service_routes import DOMAIN
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
+from kube.base.sources import SourceError
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams
@@ -29,17 +30,39 @@ from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
 
 def _run_application(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
     loop: Any = asyncio.get_running_loop()
-    loop.isolate_modules([rule.app.rpartition(":")[0], *pod.args], Path(rule.directory).absolute())
-    return load_entry_point(rule.app)(pod)
+    loop.network.rule_usage.imported.add(rule.image)
+    module = rule.app.rpartition(":")[0]
+    loop.isolate_modules([module, *pod.args], Path(rule.directory).absolute())
+    try:
+        function = load_entry_point(rule.app)
+    except SourceError as error:
+        # If the module's own code has raised, the container only crashes, and a restart may succeed.
+        cause = error.__cause__
+        if cause is None or (
+            isinstance(cause, ModuleNotFoundError) and f"{module}.".startswith(f"{cause.name}.")
+        ):
+            loop.findings.fail(_build_rule_error(rule, str(error)))
+        raise
+    return function(pod)
+
+
+def _build_rule_error(rule: ImageRule, problem: str) -> SourceError:
+    return SourceError(f"the rule for {rule.image} can't run: {problem}")
 
 
 class VirtualPodNetwork(PodNetwork):
     host = ANY_ADDRESS
 
     def __init__(
-        self, stack: NetworkStack, system: ActorSystem, client: TypedClient, nodes: Mapping[str, KubeletNode]
+        self,
+        stack: NetworkStack,
+        system: ActorSystem,
+        client: TypedClient,
+        nodes: Mapping[str, KubeletNode],
+        rules: Sequence[ImageRule],
     ) -> None:
         super().__init__()
+        stack.rule_usage.rules += rules
         self._stack = stack
         self._rng = system.rng.fork("network")
         self._hosts: dict[str, Host] = {}
@@ -76,6 +99,8 @@ class VirtualPodNetwork(PodNetwork):
                 f"the host image {rule.image}", f"leave out hostImage, or {REAL_TIME_ADVICE}"
             )
             raise RuntimeServiceError(str(error))
+        if rule.app and not Path(rule.directory).is_dir():
+            self._stack.findings.fail(_build_rule_error(rule, f"there is no directory {rule.directory}"))
         if rule.venv:
             self._stack.findings.warn(
                 f"The venv of {rule.image} has no effect on virtual time, where containers use the test's Python. "

@@ -52,7 +52,7 @@ class ClusterRouter(Router):
         self._stack = stack
         self._nodes = nodes
         self._rng = rng
-        self._objects = ClusterObjects(stack.timeline)
+        self._objects = ClusterObjects(stack.timeline, stack.rule_usage.images)
         self.faults = TrafficFaults(self._objects, stack.timeline)
         self._tasks = TaskOwner("network")
         self._informers: dict[type[Any], SharedInformer[Any]] = {

@@ -16,6 +16,7 @@ from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network.findings import Findings
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.real_servers import RealServers
+from kube.simulation.network.rule_usage import RuleUsage
 from kube.simulation.network.tcp import (
     ConnectedSocket,
     ListeningSocket,
@@ -94,6 +95,7 @@ class NetworkStack:
         self.context = Context()
         self.sockets: dict[int, MemorySocket] = {}
         self.timeline = Timeline(loop.time)
+        self.rule_usage = RuleUsage()
         self.test_host = Host("the test", _TEST_HOST_IP)
         self.max_start_delay = 0.0
         """The most seconds from the start of a container until its code runs, as an interpreter needs to load it."""

@@ -1,0 +1,61 @@
+"""What a run reports about programs that crash or never run."""
+
+import asyncio
+
+import pytest
+
+from kube import ImageRule
+from kube.base.sources import SourceError
+from kube.testing.seeded_run import SeededRun
+from tests.cri.programs.workloads import build_pod
+
+
+def run_pod(programs, seconds=0):
+    async def test(kube_cluster):
+        await kube_cluster.client.wait_for("pod/web")
+        await asyncio.sleep(seconds)
+
+    run = SeededRun(0, is_verbose=False, programs=programs, manifests=build_pod())
+    run.call(test, {"kube_cluster": None})
+    return run
+
+
+@pytest.mark.parametrize(
+    ("app", "directory"), [("typo:app", ""), ("typo.main:app", ""), ("main:typo", ""), ("main:app", "typo")]
+)
+def test_a_missing_application_fails_even_a_test_that_ends_before_the_import(tmp_path, app, directory):
+    (tmp_path / "main.py").touch()
+    with pytest.raises(SourceError, match=r"the rule for web can't run: .*typo"):
+        run_pod([ImageRule(image="web", app=app, directory=str(tmp_path / directory))])
+
+
+def test_a_module_that_raises_only_crashes_its_container(tmp_path):
+    (tmp_path / "main.py").write_text("raise OSError('no database')")
+    assert (
+        "no database" in run_pod([ImageRule(image="web", app="main:app", directory=str(tmp_path))], 5).report
+    )
+
+
+def test_an_unused_rule_is_noted_only_if_an_image_was_simulated():
+    async def idle(_):
+        await asyncio.Event().wait()
+
+    (note,) = run_pod({"typo": idle}).notes
+    assert '"typo" matched no image, and these images ran no code: web.' in note
+    assert run_pod({"typo": idle, "web": idle}).notes == []
+
+
+@pytest.mark.parametrize("is_grouped", [False, True])
+def test_the_timeline_has_the_cause_of_a_crash_and_shows_no_crash_as_a_plain_exit(is_grouped):
+    async def crash():
+        raise OSError("no database\n\n(see the manual)")
+
+    async def web(_):
+        if not is_grouped:
+            await crash()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(crash())
+
+    report = run_pod({"web": web}, 600).report
+    assert "exit code 1: OSError: no database (see the manual)\n" in report
+    assert "exited\n" not in report
