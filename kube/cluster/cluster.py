@@ -185,7 +185,10 @@ class Cluster:
 
     async def _make_visible(self, name: str) -> None:
         await import_in_thread("kube.cluster.visibility", "kube.dashboard.server")
-        self.dashboard_link = await self._visibility.enter_async_context(visibility.make_visible(self, name))
+        machines = _require_cluster_running(self._machines)
+        terminal = machines.programs.runner.output.terminal if self.config.print_logs else None
+        visible = visibility.make_visible(self, name, terminal)
+        self.dashboard_link = await self._visibility.enter_async_context(visible)
         self._visibility.callback(setattr, self, "dashboard_link", "")
 
     async def _apply_manifests(self) -> None:

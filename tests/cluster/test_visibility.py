@@ -76,3 +76,21 @@ async def test_a_call_that_blocks_the_loop_is_named_while_it_blocks(caplog):
             if "blocks the event loop" not in caplog.text:
                 time.sleep(0.1)  # noqa: ASYNC251  # the subject of the test
     assert __file__ in caplog.text
+
+
+@pytest.mark.long
+def test_the_report_of_a_blocking_call_lets_the_process_exit_while_stderr_is_stalled():
+    program = f"""
+import asyncio, time, kube
+async def web(pod):
+    for _ in range(1000):
+        pod.log("x" * 1000)
+    time.sleep(3)
+async def main():
+    async with kube.Cluster(name="shop", print_logs=True, programs=dict(web=web)) as cluster:
+        await cluster.client.apply({build_pod(spec={"restartPolicy": "Never"})!r})
+        await cluster.client.wait_for("pod/web", "Succeeded")
+asyncio.run(main())
+"""
+    with subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE) as process:
+        assert process.wait(60) == 0

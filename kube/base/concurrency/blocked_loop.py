@@ -5,9 +5,11 @@ import inspect
 import sys
 import threading
 import traceback
+from functools import partial
 from typing import Final
 
 from kube.base.logging import ROOT, USER, get_logger
+from kube.base.terminal import BackgroundStderr
 
 _PERIOD_SECONDS: Final = 0.5
 _MIN_BLOCKED_SECONDS: Final = 1.0
@@ -17,7 +19,8 @@ _SHOWN_FRAMES: Final = 6
 class BlockedLoopReporter:
     """Watches the running loop from a thread, and reports each call once."""
 
-    def __init__(self) -> None:
+    def __init__(self, terminal: BackgroundStderr | None) -> None:
+        self._terminal = terminal
         self._loop = asyncio.get_running_loop()
         self._loop_thread = threading.get_ident()
         self._closed = threading.Event()
@@ -56,7 +59,13 @@ class BlockedLoopReporter:
         stack = traceback.StackSummary.extract(reversed(frames), limit=_SHOWN_FRAMES)
         if (place := (stack[0].filename, stack[0].lineno)) not in self._reported:
             self._reported.add(place)
-            get_logger(USER).warning(
+            message = (
                 "This call blocks the event loop, and with it the whole cluster. Use an async library or "
                 f"asyncio.to_thread, or run the pod as module:name:\n{''.join(stack.format()).rstrip()}"
             )
+            log = partial(get_logger(USER).warning, message)
+            if self._terminal is None:
+                log()
+            else:
+                # On a stalled terminal, this thread would keep the handler's lock, which Python needs to exit.
+                self._terminal.submit(log, len(message))
