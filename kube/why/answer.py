@@ -227,6 +227,7 @@ async def _explain_pod(
     cells = [str(cell) for cell in POD_COLUMNS.cells(pod, now)]
     programs = _list_containers_by_id(pod, PROGRAM_ID_PREFIX)
     coroutines = _list_containers_by_id(pod, COROUTINE_ID_PREFIX)
+    findings = collect_findings(evidence)
     return PodAnswer(
         name=meta.name,
         namespace=meta.namespace,
@@ -235,9 +236,9 @@ async def _explain_pod(
         restarts=cells[3],
         age=cells[4],
         node=pod.spec.node_name,
-        findings=await _redact_findings(client, pod, collect_findings(evidence)),
+        findings=await _redact_findings(client, pod, findings),
         decision=made,
-        notes=(*notes, *_describe_rewriting(evidence)),
+        notes=(*notes, *_describe_rewriting(evidence, findings)),
         simulated=evidence.node is not None
         and is_simulated(evidence.node)
         and _has_started_without_program(pod, programs),
@@ -249,16 +250,18 @@ async def _explain_pod(
 
 
 def _has_started_without_program(pod: Pod, programs: Sequence[str]) -> bool:
-    """A container that has never started does not show whether it will run a program."""
+    """A container that has never started, or whose record is lost, does not show whether it has a program."""
     return any(
         each.name not in programs and (each.container_id or each.state.waiting is None)
         for each in pod.status.container_statuses
+        if each.state.terminated is None or each.state.terminated.reason != "ContainerStatusUnknown"
     )
 
 
-def _describe_rewriting(evidence: PodEvidence) -> Iterator[str]:
+def _describe_rewriting(evidence: PodEvidence, findings: Sequence[Finding]) -> Iterator[str]:
     for container in all_containers(evidence.pod.spec):
-        if event := evidence.find_last_event("Rewritten", container=container.name):
+        event = evidence.find_last_event("Rewritten", container=container.name)
+        if event and not any(each.text.endswith(event.message) for each in findings):
             yield f"Container {container.name}: {event.message}"
 
 

@@ -93,12 +93,14 @@ def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
             )
 
 
-def explain_ports_in_use(evidence: PodEvidence) -> Iterator[Finding]:
-    """A process may not need the port that it declares, so this is a possible cause only if it does not work."""
+def explain_process_warnings(evidence: PodEvidence) -> Iterator[Finding]:
+    """A process may not need a port or an address, so these are possible causes only if it does not work."""
     for container, status in _containers_with_status(evidence.pod):
         if status is None or status.ready or evidence.pod.status.phase == "Succeeded":
             continue
-        if event := evidence.find_last_event("PortInUse", container=container.name):
+        in_use = evidence.find_last_event("PortInUse", container=container.name)
+        skipped = evidence.find_last_event("Rewritten", container=container.name, text="Not rewritten")
+        for event in filter(None, (in_use, skipped)):
             age = format_time_since(event.last_timestamp, evidence.now)
             yield Finding(
                 event.reason, f"The container {container.name} got a warning {age} ago: {event.message}"

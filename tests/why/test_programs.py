@@ -10,6 +10,7 @@ import pytest
 from kube import Cluster
 from kube.api.types.core_v1 import Service
 from kube.why.services import explain_service, select_pods
+from tests.cri.programs.workloads import build_service
 from tests.why.test_findings import made, pod
 
 
@@ -74,6 +75,15 @@ async def test_a_refused_connection_is_reported_unless_the_pods_are_only_not_rea
         await asyncio.gather(connect("web"), connect("typo"))
     (warning,) = [each for each in caplog.messages if "refused" in each]
     assert "selects app=typo" in warning
+
+
+@pytest.mark.long
+async def test_an_address_that_was_not_rewritten_is_a_finding_of_a_failed_process():
+    programs = {"web": {"command": [sys.executable, "-c", "exit(1)"]}}
+    async with Cluster(programs=programs, manifests=build_service("cache")) as cluster:
+        await cluster.client.apply(manifest(env=[{"name": "REDIS", "value": "cache"}]))
+        text = await wait_for_explanation(cluster, "Rewritten: The container web")
+    assert text.count("name a Service: REDIS") == 1
 
 
 HTTP = [{"name": "http", "containerPort": 8080}]

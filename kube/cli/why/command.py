@@ -1,6 +1,7 @@
 """``kube why``: explains why a pod is on its node, or why it is not running."""
 
 import shutil
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -9,12 +10,13 @@ import click
 import msgspec
 
 from kube.api.resources import build_builtin_resource_table
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, from_status
+from kube.apimachinery.meta.v1 import Status
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import output_option
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
-from kube.cli.target import DEFAULT_HELP, find_kubeconfig
+from kube.cli.target import DEFAULT_HELP, find_kube_up_kubeconfig, find_kubeconfig, name_option
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
@@ -39,6 +41,7 @@ MAX_WIDTH: Final = 110
     type=click.Path(path_type=Path, dir_okay=False),
     help=f"The kubeconfig of any Kubernetes cluster.  [default: {DEFAULT_HELP}, or else ~/.kube/config]",
 )
+@name_option
 @click.option("--context", help="The kubeconfig's context to use.")
 @click.option(
     "--scheduler-config",
@@ -52,6 +55,7 @@ def why(  # noqa: PLR0917  # click passes the options as keyword arguments
     namespace: str,
     node: str,
     kubeconfig: Path | None,
+    name: str | None,
     context: str | None,
     scheduler_config: Path | None,
     output: str,
@@ -69,15 +73,36 @@ def why(  # noqa: PLR0917  # click passes the options as keyword arguments
     options: dict[str, Any] = {"namespace": namespace}
     if scheduler_config is not None:
         options["configuration"] = read_scheduler_config(scheduler_config)
-    # If no cluster from ``kube up`` is running, use kubectl's kubeconfig. That is safe, because this command
-    # only reads.
-    path = find_kubeconfig(kubeconfig) if kubeconfig or list_running_clusters() else None
-    answer = run(_explain_pod("/".join(words), path, context, options))
+    path = _choose_kubeconfig(kubeconfig, name)
+    try:
+        answer = run(_explain_pod("/".join(words), path, context, options))
+    except CommandError as error:
+        raise CommandError(error.message + _suggest_other_clusters(path, context)) from None
     if output == "json":
         click.echo(msgspec.json.encode(answer))
         return
     for line in format_answer(answer, min(shutil.get_terminal_size((MAX_WIDTH, 0)).columns, MAX_WIDTH), node):
         click.echo(line)
+
+
+def _choose_kubeconfig(given: Path | None, name: str | None) -> Path | None:
+    running = [facts["name"] for facts in list_running_clusters()]
+    if name and given is None:
+        if name not in running:
+            raise CommandError(f'no cluster named "{name}" is running: see kube list')
+        return find_kube_up_kubeconfig(None, name)
+    # If no cluster from ``kube up`` is running, use kubectl's kubeconfig. That is safe, because this command
+    # only reads.
+    return find_kubeconfig(given) if given or running else None
+
+
+def _suggest_other_clusters(path: Path | None, context: str | None) -> str:
+    try:
+        asked = files.load(path).connection(context).server
+    except KubeconfigError:
+        asked = ""
+    others = [f"--name {facts['name']}" for facts in list_running_clusters() if facts["server"] != asked]
+    return f"\nTo ask another running cluster, use {' or '.join(others)}." if others else ""
 
 
 async def _explain_pod(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:
@@ -98,7 +123,14 @@ async def _explain_pod(name: str, path: Path | None, context: str | None, option
             query["previous"] = "true"
         meta = pod.metadata
         where = f"/api/v1/namespaces/{meta.namespace}/pods/{meta.name}/log"
-        return (await transport.get_raw(where, tuple(query.items()))).decode(errors="replace")
+        try:
+            return (await transport.get_raw(where, tuple(query.items()))).decode(errors="replace")
+        except ApiError as error:
+            with suppress(
+                msgspec.DecodeError
+            ):  # the message is the response's body, which is usually a Status
+                raise from_status(msgspec.json.decode(error.message, type=Status)) from None
+            raise
 
     try:
         # Include the API versions that are off by default, because the cluster may serve them.

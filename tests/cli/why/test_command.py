@@ -1,11 +1,13 @@
 """What ``kube why`` prints, and how it refuses."""
 
+import asyncio
 import json
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
+from kube import Cluster
 from kube.cli.main import kube
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.framework.status import SUCCESS, unschedulable
@@ -13,6 +15,13 @@ from kube.why.answer import Answer, PodAnswer
 from kube.why.decision import SchedulingDecision
 from kube.why.evidence import Finding
 from kube.why.text import format_answer
+from tests.cri.programs.workloads import build_pod
+from tests.platforms.home import set_home
+
+
+@pytest.fixture(autouse=True)
+def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_home(monkeypatch, tmp_path)
 
 
 def ask(*arguments: str) -> tuple[int, str]:
@@ -107,3 +116,53 @@ def test_a_node_that_does_not_fit_is_not_compared() -> None:
     assert "Why b: in the known cluster state, the pod does not fit there." in text
     assert "b did not fit: Insufficient cpu" in text
     assert "CHOSEN" not in text
+
+
+@pytest.mark.long
+async def test_a_cluster_is_chosen_by_name_and_an_error_suggests_the_others() -> None:
+    async with Cluster(name="empty"), Cluster(name="shop", manifests=build_pod()):
+        for name, expected, part in (
+            ("shop", 0, "Pod default/web"),
+            ("empty", 1, "not found\nTo ask another running cluster, use --name shop.\n"),
+            ("typo", 1, 'no cluster named "typo" is running'),
+        ):
+            code, text = await asyncio.to_thread(ask, "web", "--name", name)
+            assert (code, part in text) == (expected, True), text
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("policy", "exit_code", "reason"),
+    [("OnFailure", 0, "MissingProgram:"), ("Never", 0, "ContainerStatusUnknown:"), ("Never", 1, "Error:")],
+)
+async def test_a_job_is_explained_after_a_restart_without_its_program(
+    tmp_path: Path, policy: str, exit_code: int, reason: str
+) -> None:
+    async def work(_: object) -> int:
+        return exit_code or await asyncio.Event().wait()
+
+    spec = {"template": build_pod(spec={"restartPolicy": policy})}
+    del spec["template"]["kind"], spec["template"]["apiVersion"]
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "work"}, "spec": spec}
+    async with Cluster(data_dir=tmp_path / "data", programs={"web": work}, manifests=job) as cluster:
+        await cluster.client.wait_for(
+            "job/work", lambda job: job.status.failed if exit_code else job.status.ready
+        )
+    text = ""
+    async with Cluster(data_dir=tmp_path / "data", name="jobs"), asyncio.timeout(30):
+        while reason not in text:
+            await asyncio.sleep(0.5)
+            _, text = await asyncio.to_thread(ask, "job/work", "--name", "jobs")
+    assert "is simulated" not in text
+    assert '"Status"' not in text
+
+
+@pytest.mark.long
+async def test_a_log_that_cannot_be_read_is_noted_without_json() -> None:
+    pod = build_pod(command=["false"], spec={"restartPolicy": "Never"})
+    async with Cluster(name="shop", manifests=pod) as cluster:
+        await cluster.client.wait_for("pod/web", "Failed")
+        await cluster.kill_node("node-0")
+        _, text = await asyncio.to_thread(ask, "web", "--name", "shop")
+    assert "Note: " in text
+    assert '"Status"' not in text
