@@ -4,20 +4,17 @@ import asyncio
 import gc
 import inspect
 import logging
-import sys
 import traceback
 from contextlib import ExitStack
 from contextvars import Context
 from functools import partial
-from socketserver import BaseServer
 from typing import Any, Final, Self
-from wsgiref.handlers import BaseHandler
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.network.hosts import Process, find_process
-from kube.simulation.scope import SCOPE, is_user_code
+from kube.simulation.scope import is_user_code
 
 _RETRIEVAL_SECONDS: Final = 0.01
 """A task that awaits another one gets its exception within this time."""
@@ -52,30 +49,17 @@ class FailedTasks:
 
         loop.set_task_factory(create_and_follow)
         loop.on_background_work = self._follow
+        loop.on_handler_error = self._on_handler_error
         loop.on_unhandled_error = self._on_unhandled_error
 
     def __enter__(self) -> Self:
         for name in _SERVER_LOGGERS:
             logging.getLogger(name).addFilter(self._on_log_record)
             self._hooks.callback(logging.getLogger(name).removeFilter, self._on_log_record)
-        self._wrap_error_handler(BaseServer, "handle_error")
-        self._wrap_error_handler(BaseHandler, "log_exception")
         return self
 
     def __exit__(self, *_: object) -> None:
         self._hooks.close()
-
-    def _wrap_error_handler(self, owner: type, name: str) -> None:
-        """The standard library's servers print their handlers' exceptions without a logger."""
-        original = getattr(owner, name)
-
-        def handle(*arguments: Any, **options: Any) -> None:
-            if SCOPE.loop is self._loop:
-                self._on_handler_error(sys.exception())
-            original(*arguments, **options)
-
-        setattr(owner, name, handle)
-        self._hooks.callback(setattr, owner, name, original)
 
     def _follow(self, future: asyncio.Future[Any]) -> None:
         creator = CURRENT_PROCESS.get()

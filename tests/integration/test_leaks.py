@@ -89,7 +89,9 @@ def chain_to(obj, parents):
 
 
 @pytest.mark.long
-async def test_no_module_keeps_data_of_a_cluster_that_has_ended():
+async def test_no_module_keeps_data_of_a_cluster_that_has_ended(monkeypatch):
+    # The pytest plugin keeps the programs' last lines on purpose, until the test has been reported.
+    monkeypatch.setattr("kube.cri.programs.output.RECORDERS", [])
     name = f"leak{id(object())}"
     async with new_cluster() as cluster, session_of(cluster) as session:
         await Load(session, name, patches=2).run()

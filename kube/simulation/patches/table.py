@@ -77,6 +77,8 @@ TABLE: Final = (
     Row("anyio.lowlevel:RunVar", "_current_vars", threads.get_anyio_variables),
     Row("anyio._backends._asyncio", "find_root_task", threads.find_anyio_root_task),
     Row("anyio._backends._asyncio:WorkerThreadPool", "submit", threads.submit_to_anyio),
+    Row("socketserver:BaseServer", "handle_error", threads.report_handler_error),
+    Row("wsgiref.handlers:BaseHandler", "log_exception", threads.report_handler_error),
     Row("sqlite3.dbapi2", "connect", sqlite.connect),
     # Blocking sockets
     Row("socket", "getaddrinfo", sockets.get_address_info),

@@ -114,7 +114,11 @@ def test_the_web_template_streams_its_pods():
     command = [sys.executable, "-m", "uvicorn", "app:app", "--port", "0"]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as server:
         try:
-            url = next(found[0] for line in server.stderr if (found := re.search(r"http://\S+", line)))
+            url = next(
+                found[0]
+                for line in server.stderr
+                if (found := re.search(r"(?<=running on )http://\S+", line))
+            )
             with urllib.request.urlopen(f"{url}/pods", timeout=TIMEOUT) as events:
                 assert any(b"Running" in line for line in events)
         finally:
