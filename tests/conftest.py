@@ -13,6 +13,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from kube.base.logging import reset_logging_config
 from tests.cri.gate import require_user_namespaces
 from tests.platforms import late_grpc_events
 from tests.store.waiting import open_descriptors
@@ -85,6 +86,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def real_node() -> None:
     """Tests and fixtures that make namespaces, containers or networks request this, which marks the tests as long."""
     require_user_namespaces()
+
+
+@pytest.fixture(autouse=True)
+def resets_logging() -> Iterator[None]:
+    """A command that runs in this process configures logging, which would hide later records from ``caplog``."""
+    yield
+    reset_logging_config()
 
 
 @pytest.fixture(autouse=True)

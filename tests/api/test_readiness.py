@@ -87,7 +87,11 @@ def test_a_condition_is_met_when_kubectl_says_so(server, tmp_path):
         text: not kubectl.run("wait", "page/web", f"--for={text}", "--timeout=0").returncode
         for text in SPELLINGS
     }
-    assert {text: WaitCondition(text, None).is_met(page) for text in SPELLINGS} == theirs == SPELLINGS
+    assert theirs == SPELLINGS
+    assert theirs.pop("delete") is False
+    with pytest.raises(TimeoutError):
+        server.client.wait_for("page/web", "delete", timeout=0.2)
+    assert {text: WaitCondition(text, None).is_met(page) for text in theirs} == theirs
     assert server.client.wait_for("page/web", "Running") == page
     server.client.delete(page)
     assert server.client.wait_for("page/web", "delete") is None

@@ -190,6 +190,8 @@ def up(machine: Machine) -> str:
     pages = {
         "/kinds": "",
         "/secrets": "",
+        "/services": "",
+        "/workload": "?kind=Service&namespace=default&name=kubernetes",
         "/object": "?kind=Secret&namespace=default&name=held",
         "/why": "?namespace=default&name=web",
     }

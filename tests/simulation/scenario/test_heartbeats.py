@@ -1,6 +1,7 @@
 """Nodes that never fail skip their heartbeats and the probes that can't fail, and no result may depend on that."""
 
 import asyncio
+import threading
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -72,9 +73,11 @@ def simulated(path: Path, seed: int, monkeypatch: pytest.MonkeyPatch) -> tuple[A
     """The result to the microsecond, and the number of updates by resource."""
     updates: Counter[str] = Counter()
     call = LocalTransport.call
+    own_thread = threading.current_thread()
 
     def counted(transport: LocalTransport, request: Any) -> Any:
-        updates[request.resource.plural] += request.verb == "update"
+        if threading.current_thread() is own_thread:  # another test's server may still renew its Leases
+            updates[request.resource.plural] += request.verb == "update"
         return call(transport, request)
 
     with monkeypatch.context() as patch:
