@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from kube.base.process.pids import descendants, kill_all
 from kube.cri.interface import (
     AuthConfig,
     ContainerState,
@@ -179,5 +180,6 @@ async def test_images_come_from_a_registry_with_credentials(node, tmp_path):
     await images.remove_image(ImageSpec(target))
     assert await images.image_status(ImageSpec(target)) is None
     assert (await images.image_fs_info()).image_filesystems
-    registry.kill()
+    # Killing nsenter would orphan the registry, and the node can't end until the host has reaped it.
+    kill_all(descendants(registry.pid) or [registry.pid])
     await registry.wait()
