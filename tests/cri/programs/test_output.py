@@ -123,3 +123,15 @@ def test_it():
         [sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert "web/main | 42" in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("code", "what"), [(0, "has raised an exception"), (1, "has exited with the code 1")]
+)
+async def test_a_traceback_before_an_exit_is_reported_once(caplog, code, what):
+    container = ContainerOutput(ProgramOutput(), "default", "web", "main", "web")
+    for line in (b"Traceback (most recent call last):", b'  File "a.py"', b"KeyError", b"later"):
+        container.add_line(line)
+    container.finish(code)
+    (message,) = list_errors(caplog)
+    assert (what in message, "KeyError" in message, "later" in message) == (True, True, bool(code))

@@ -390,3 +390,25 @@ async def test_a_pod_that_is_stopped_reads_the_rest_of_an_upload():
             "POST", f"http://127.0.0.1:{await listening}/", data=send_slowly()
         ) as response:
             assert await response.text() == "ab"
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_moved", "has_own_home"),
+    [({"app": "show:main()"}, True, False), ({"host_image": True}, True, True), ({}, False, False)],
+    ids=["app", "host image", "command"],
+)
+async def test_a_plain_command_keeps_a_port_that_only_a_service_names(
+    tmp_path, port, rule, is_moved, has_own_home
+):
+    (tmp_path / "show.py").write_text(
+        "import os\ndef main(): print(os.environ['PORT'], os.path.expanduser('~'))"
+    )
+    program = {} if "app" in rule else {"command": python("import show; show.main()")}
+    manifests = [build_service(ports=[{"port": port}]), build_pod(env=env(PORT=str(port)), spec=ONCE)]
+    async with Cluster(
+        programs={"web": {"directory": tmp_path, **rule, **program}}, manifests=manifests
+    ) as cluster:
+        number, _, home = (await read_result(cluster, "web")).partition(" ")
+        assert (number != str(port), home != str(Path.home())) == (is_moved, has_own_home)
+        await wait_for_event(cluster, "Started")
+        assert is_moved or not await cluster.client.list("events", field_selector="reason=Rewritten")

@@ -304,6 +304,7 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     for stream in range(1, 301, 2):
         writer.write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream, head))
         writer.write(frames.encode_frame(frames.DATA, frames.END_STREAM, stream, body))
+    await until(lambda: serving.server._connections)
     [protocol] = serving.server._connections
     await until(lambda: protocol._http2 is not None and protocol._http2._paused)
     for _ in range(100):  # turns of the event loop in which the calls that were already read could run

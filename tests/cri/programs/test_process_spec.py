@@ -1,0 +1,96 @@
+"""The command and the variables of each kind of process."""
+
+import os
+import site
+import sys
+from pathlib import Path
+
+import pytest
+
+from kube import ImageRule
+from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
+from kube.cri.programs.entry_points import build_base_environment, check_references
+from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.process_spec import ProcessSpec
+
+COMMAND = {"command": [sys.executable, "/data"]}
+IMAGE = {**COMMAND, "host_image": True}
+APP = {"app": "main:app"}
+
+
+def build(fields, **container):
+    mounts = (Mount("/data", "/host"),)
+    config = ContainerConfig("main", "web", "", ports=(("", 80),), mounts=mounts, **container)
+    rule = ImageRule(image="web", **fields)
+    return ProcessSpec(
+        rule, config, ports=[80], host_port=lambda _: 81, peers=PeerDirectory(), node_variables={}
+    )
+
+
+@pytest.mark.parametrize(
+    ("fields", "names"),
+    [
+        (COMMAND, {"TOKEN"}),
+        (APP, {"TOKEN", "KUBE_PROGRAM_PORT", "KUBE_PROGRAM_IMPORT_PATH", "PYTHONUNBUFFERED"}),
+        (IMAGE, {"BASH_ENV", "KUBE_PROGRAM_PORT", "PYTHONUNBUFFERED"}),
+    ],
+)
+def test_each_kind_gets_only_its_variables(monkeypatch, fields, names):
+    for name in ("PYTHONUNBUFFERED", "BASH_ENV"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("TOKEN", "of the host")
+    variables = build(fields, envs=(("BASH_ENV", "of the pod"),)).environment
+    assert {
+        each
+        for each in variables
+        if each.startswith("KUBE_PROGRAM") or each in ("TOKEN", "BASH_ENV", "PYTHONUNBUFFERED")
+    } == names
+
+
+@pytest.mark.parametrize(
+    ("fields", "words", "directory"),
+    [
+        (COMMAND, ["/data", "/host"], ""),
+        (IMAGE, ["/host", "/host"], str(Path("/host"))),
+        (APP, ["main:app", "/data"], ""),
+    ],
+)
+def test_only_a_host_image_has_the_containers_paths_in_its_rule(fields, words, directory):
+    spec = build(fields, args=("/data",), working_dir="/data")
+    assert (spec.command[-2:], spec.directory) == (words, directory)
+
+
+def test_the_event_names_only_what_was_rewritten():
+    assert build(COMMAND, envs=(("SIZE", "80"),)).describe_rewriting() == ("", False)
+    spec = build(
+        {**COMMAND, "environment": {"DB": "/data"}}, envs=(("PORT", "80"), ("DB", "/data")), args=(":80",)
+    )
+    assert spec.describe_rewriting() == ("Rewritten for this host: PORT, args.", False)
+    assert spec.environment["DB"] == "/data"
+
+
+def test_a_host_image_without_any_command_is_explained():
+    with pytest.raises(RuntimeServiceError, match="no command specified"):
+        build({"host_image": True})
+
+
+def test_only_the_variable_of_a_missing_service_delays_a_start():
+    rule = ImageRule(image="web", command="run $(date) $(DB_SERVICE_PORT)")
+    check_references(rule, {"DB_SERVICE_PORT": "1"})
+    with pytest.raises(RuntimeServiceError, match="DB_SERVICE_PORT"):
+        check_references(rule, {})
+
+
+@pytest.mark.parametrize(
+    ("venv", "has_user_site", "is_passed_on"), [("", True, True), ("", False, False), ("env", True, False)]
+)
+def test_a_host_image_finds_the_clusters_python_and_its_packages(
+    monkeypatch, venv, has_user_site, is_passed_on
+):
+    monkeypatch.setattr(sys, "base_prefix", sys.prefix)
+    monkeypatch.setattr(site, "ENABLE_USER_SITE", has_user_site)
+    rule = ImageRule(image="web", host_image=True, venv=venv)
+    variables = build_base_environment(rule, {"PATH": "other"})
+    assert ("PYTHONUSERBASE" in variables, variables.get("VIRTUAL_ENV")) == (is_passed_on, rule.venv or None)
+    assert variables["PATH"].startswith(rule.venv or str(Path(sys.executable).parent))
+    assert variables["PATH"].endswith(f"{os.pathsep}other")
