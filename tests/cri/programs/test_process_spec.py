@@ -94,3 +94,13 @@ def test_a_host_image_finds_the_clusters_python_and_its_packages(
     assert ("PYTHONUSERBASE" in variables, variables.get("VIRTUAL_ENV")) == (is_passed_on, rule.venv or None)
     assert variables["PATH"].startswith(rule.venv or str(Path(sys.executable).parent))
     assert variables["PATH"].endswith(f"{os.pathsep}other")
+
+
+def test_a_rules_references_are_expanded_and_those_of_a_shell_stay():
+    fields = {"command": [sys.executable, "$(POD_HOST):$(POD_PORT_5432) $(OWN) $(date)"]}
+    assert build(fields, envs=(("OWN", "value"),)).command[1] == "127.0.0.1:81 value $(date)"
+
+
+def test_a_commands_virtual_environment_comes_first_in_its_path():
+    rule = ImageRule(image="web", command="celery", venv="env")
+    assert build_base_environment(rule, {})["PATH"].startswith(rule.venv)
