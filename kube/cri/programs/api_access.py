@@ -39,11 +39,11 @@ def write_kubeconfig(
 def build_launcher_prefix(container: ContainerConfig, folder: Path) -> list[str]:
     """Returns the words before a command that make the in-cluster configuration work, where that is possible."""
     account = _find_service_account_dir(container)
-    if account is None or not sys.platform.startswith("linux") or not can_run_scripts():
-        return []
-    empty = folder / f"{container.name}.run"
-    empty.mkdir(exist_ok=True)
-    return [sys.executable, "-I", "-S", launcher.__file__, str(empty), account]
+    if account is not None and sys.platform == "linux" and can_run_scripts():
+        empty = folder / f"{container.name}.run"
+        empty.mkdir(exist_ok=True)
+        return [sys.executable, "-I", "-S", launcher.__file__, str(empty), account]
+    return []
 
 
 def _find_service_account_dir(container: ContainerConfig) -> str | None:
