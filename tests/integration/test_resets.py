@@ -180,3 +180,22 @@ def test_a_reset_at_any_moment(served: Served, loop, caplog: pytest.LogCaptureFi
         for each in caplog.records
         if each.exc_info or each.levelno >= logging.ERROR
     ]
+
+
+@pytest.mark.parametrize("loop", [asyncio.new_event_loop, new_uvloop], ids=["asyncio", "uvloop"])
+def test_a_proxy_may_stop_at_any_moment_while_it_connects(loop, caplog: pytest.LogCaptureFixture):
+    async def stop_after(iterations: int, endpoint: tuple[str, int]) -> None:
+        with socket.socket() as client:
+            async with TaskOwner("ports") as tasks:
+                with closing(TcpListener(HostSockets(), lambda _: [endpoint], tasks)) as listener:
+                    await listener.start_accepting(listening := loopback())
+                    client.connect(listening.getsockname())
+                    for _ in range(iterations):
+                        await asyncio.sleep(0)
+            for _ in range(20):
+                await asyncio.sleep(0)
+
+    with loopback() as endpoint, asyncio.Runner(loop_factory=loop) as runner:
+        for iterations in range(20):
+            runner.run(stop_after(iterations, endpoint.getsockname()))
+    assert not [each.getMessage() for each in caplog.records if each.levelno >= logging.ERROR]

@@ -213,8 +213,14 @@ class ForwardedConnection:
         except BaseException:
             opened.close()
             raise
+        server = _Side(self._pair_with)
         try:
-            _, server = await loop.create_connection(partial(_Side, self._pair_with), sock=opened)
+            await loop.create_connection(lambda: server, sock=opened)
+        except asyncio.CancelledError:
+            # uvloop has closed the transport, but neither tells its protocol nor reports it in `is_closing`.
+            server.closed.set()
+            self.abort()
+            raise
         finally:
             # uvloop owns the descriptor now, but leaves it in the socket object if the connection ends early.
             if type(loop).__module__.startswith("uvloop"):
