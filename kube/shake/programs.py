@@ -4,13 +4,10 @@ import asyncio
 import logging
 import os
 import subprocess
-import sys
-import time
 import traceback
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
-from io import FileIO
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -25,6 +22,7 @@ from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import USER
 from kube.base.process.child import Process, start_process
 from kube.base.process.pids import descendants, kill_all, kill_group
+from kube.base.process.thread_states import ThreadMonitor
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchHandle, WatchSink
 from kube.client.isolation import CopyingTransport
@@ -80,45 +78,6 @@ class RestartableProgram(Protocol):
         return shorten_go_stack_traces(self.read_output())[-_TAIL_BYTES:]
 
 
-class _ThreadMonitor:
-    """Reads the states of the threads of a process and its descendants. A run asks twenty times a second, so the
-    threads are listed again only after one of them has used the processor.
-    """
-
-    def __init__(self) -> None:
-        self._pids: list[int] = []
-        self._cpu_times: list[int] = []
-        self._stat_files: list[str] = []
-
-    def has_runnable(self, pid: int) -> bool:
-        """Returns whether a thread is runnable or waits for the disk. Always False on systems other than Linux."""
-        if (times := [*map(_read_cpu_time, self._pids)]) != self._cpu_times or self._pids[:1] != [pid]:
-            self._cpu_times, self._pids, self._stat_files = times, [pid], []
-            for each in self._pids:  # the list grows during the loop
-                with suppress(OSError):
-                    for thread in os.listdir(f"/proc/{each}/task"):  # noqa: PTH208  # pathlib is much slower
-                        self._stat_files.append(f"/proc/{each}/task/{thread}/stat")
-                        self._pids += map(
-                            int, _read_proc_file(f"/proc/{each}/task/{thread}/children").split()
-                        )
-        return any(
-            _read_proc_file(each).rpartition(b")")[2][1:2] in (b"R", b"D") for each in self._stat_files
-        )
-
-
-def _read_cpu_time(pid: int) -> int:
-    if sys.platform == "linux":
-        with suppress(OSError):
-            return time.clock_gettime_ns(~pid << 3 | 2)  # the ID that clock_getcpuclockid(3) returns
-    return -1
-
-
-def _read_proc_file(path: str) -> bytes:
-    with suppress(OSError), FileIO(path) as file:
-        return file.read(4096)
-    return b""
-
-
 class SubprocessProgram(RestartableProgram):
     """Runs a command as a subprocess. Its home directory, temporary files and output are kept under
     ``folder``. ``prefix`` is a command that executes the rest of its arguments.
@@ -141,7 +100,7 @@ class SubprocessProgram(RestartableProgram):
         self._output = folder / "output"
         self._output.touch()
         self._process: Process | None = None
-        self._threads = _ThreadMonitor()
+        self._threads = ThreadMonitor()
 
     async def start(self) -> None:
         with self._output.open("ab", buffering=0) as output:

@@ -123,8 +123,8 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         """Is called with each future of ``run_in_executor``."""
         self.on_unhandled_error: Callable[[dict[str, Any]], None] = lambda _: None
         """Is called in addition to the exception handler, which the code under test may replace."""
-        self.on_handler_error: Callable[[BaseException | None], None] = lambda _: None
-        """Is called with each exception that a server of the standard library has caught."""
+        self.on_logged_error: Callable[[BaseException | None], None] = lambda _: None
+        """Is called with each exception that is logged or printed as an error."""
         self._needs_admission = False
         """Whether ``_admit`` must see each callback even if no container has ended."""
 

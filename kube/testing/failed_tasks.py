@@ -3,23 +3,21 @@
 import asyncio
 import gc
 import inspect
-import logging
 import traceback
-from contextlib import ExitStack
 from contextvars import Context
 from functools import partial
-from typing import Any, Final, Self
+from typing import Any, Final
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.network.hosts import Process, find_process
-from kube.simulation.scope import is_user_code
+from kube.simulation.scope import SCOPE, is_user_code
 
 _RETRIEVAL_SECONDS: Final = 0.01
 """A task that awaits another one gets its exception within this time."""
-_SERVER_LOGGERS: Final = ("aiohttp.server", "uvicorn.error", "hypercorn.error", "websockets.server")
-"""These servers catch the exceptions of their handlers, and only log them."""
+_RETRYING_PACKAGES: Final = frozenset(("kube", "backoff", "stamina", "tenacity"))
+"""These handle the exceptions that they log."""
 _DISCONNECTS: Final = (
     "BrokenPipe",
     "ConnectionReset",
@@ -35,7 +33,9 @@ class FailedTasks:
     def __init__(self, loop: VirtualTimeLoop) -> None:
         self._loop = loop
         self._context = Context()
-        self._hooks = ExitStack()
+        self._test_task = asyncio.current_task(loop)
+        """What it calls directly, such as a framework's test client, is no background work."""
+        self._logged: list[Exception] = []
         self._failed: dict[asyncio.Future[Any], Process | None] = {}
         self._own_errors: dict[int, BaseException] = {}
         """The exceptions of the test's own tasks, handled or not, by ``id``."""
@@ -49,17 +49,8 @@ class FailedTasks:
 
         loop.set_task_factory(create_and_follow)
         loop.on_background_work = self._follow
-        loop.on_handler_error = self._on_handler_error
+        loop.on_logged_error = self._on_logged_error
         loop.on_unhandled_error = self._on_unhandled_error
-
-    def __enter__(self) -> Self:
-        for name in _SERVER_LOGGERS:
-            logging.getLogger(name).addFilter(self._on_log_record)
-            self._hooks.callback(logging.getLogger(name).removeFilter, self._on_log_record)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._hooks.close()
 
     def _follow(self, future: asyncio.Future[Any]) -> None:
         creator = CURRENT_PROCESS.get()
@@ -96,17 +87,15 @@ class FailedTasks:
         elif "thread" in details or "handle" in details or _has_passed_user_code(error):
             self._unhandled.append(error)
 
-    def _on_log_record(self, record: logging.LogRecord) -> bool:
-        error = record.exc_info[1] if record.exc_info else None
-        is_on_loop = asyncio._get_running_loop() is self._loop  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
-        if is_on_loop and record.levelno >= logging.ERROR:
-            self._on_handler_error(error)
-        return True
-
-    def _on_handler_error(self, error: BaseException | None) -> None:
+    def _on_logged_error(self, error: BaseException | None) -> None:
         # A handler is not at fault if its client disappears.
-        if not type(error).__name__.startswith(_DISCONNECTS):
-            self._on_unhandled_error({"exception": error})
+        if not isinstance(error, Exception) or type(error).__name__.startswith(_DISCONNECTS):
+            return
+        if process := CURRENT_PROCESS.get():
+            if _is_dropped_by_library(error):
+                process.record_exception(error)
+        elif SCOPE.thread or asyncio.current_task(self._loop) is not self._test_task:
+            self._logged.append(error)
 
     def collect(self) -> list[BaseException]:
         """Logs the exceptions that nothing has retrieved, and returns those of the test's own work."""
@@ -126,7 +115,7 @@ class FailedTasks:
         for job in list(getattr(self._loop, "unretrieved", ())):
             if job.done() and not job.cancelled() and job.exception():
                 self._unhandled.append(job.exception())
-        return list(self._unhandled)
+        return [*self._unhandled, *filter(_is_dropped_by_library, self._logged)]
 
 
 def _is_called_by_user() -> bool:
@@ -136,6 +125,19 @@ def _is_called_by_user() -> bool:
     ):
         frame = frame.f_back
     return frame is not None and is_user_code(frame.f_code)
+
+
+def _is_dropped_by_library(error: Exception) -> bool:
+    """A traceback begins at the frame that has caught the exception last."""
+    if error.__traceback__ is None:
+        return False
+    catcher = error.__traceback__.tb_frame
+    package = catcher.f_globals.get("__name__", "").partition(".")[0]
+    return (
+        not is_user_code(catcher.f_code)
+        and package not in _RETRYING_PACKAGES
+        and _has_passed_user_code(error)
+    )
 
 
 def _has_passed_user_code(error: BaseException) -> bool:

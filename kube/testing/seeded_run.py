@@ -79,7 +79,7 @@ class SeededRun:
         loop.network.max_start_delay = self._start_delay
         timeline = loop.network.timeline
         async with AsyncExitStack() as stack:
-            failed_tasks = stack.enter_context(FailedTasks(loop))
+            failed_tasks = FailedTasks(loop)
             if self._settings or "kube_cluster" in arguments:
                 cluster = Cluster(seed=self._seed, clock=LoopClock(START_TIME), **self._settings)
                 await stack.enter_async_context(cluster)

@@ -1,7 +1,8 @@
 import asyncio
+import logging
 import socket
 import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from http.server import HTTPServer, ThreadingHTTPServer
 from wsgiref.simple_server import make_server
 
@@ -10,6 +11,8 @@ from aiohttp import web
 
 from kube.testing.seeded_run import SeededRun
 from tests.cri.programs.workloads import build_pod
+from tests.simulation.network.pods import get_timeline
+from tests.simulation.patches.runs import Container, simulate
 
 
 async def fail(text):
@@ -69,7 +72,16 @@ async def call_blocking_server(server):
         writer.close()
 
 
+def fail_in_done_callback():
+    """The library catches the exception, and logs it."""
+    future = Future()
+    future.add_done_callback(raise_error)
+    future.set_result(None)
+
+
 BACKGROUND_WORK = {
+    "logged in a thread": lambda loop: loop.run_in_executor(None, fail_in_done_callback),
+    "logged in a callback": lambda loop: loop.call_soon(fail_in_done_callback),
     "gather": lambda _: asyncio.gather(fail("background")),
     "shield": lambda _: asyncio.shield(fail("background")),
     "a library's coroutine": lambda loop: loop.create_task(asyncio.to_thread({}.pop, "background")),
@@ -116,3 +128,60 @@ async def test_a_handler_that_loses_its_client_does_not_fail_the_test():
         connection.send(b"late")
 
     await call_blocking_server(HTTPServer(("", 80), handle))
+
+
+def handle_and_log():
+    try:
+        raise_error()
+    except KeyError:
+        logging.getLogger("app").exception("handled")
+    logging.getLogger("app").error("never raised", exc_info=KeyError("background"))
+    logging.getLogger("app").error("no exception")
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_an_error_that_the_users_code_logs_is_handled():
+    await asyncio.to_thread(handle_and_log)
+    await Container(lambda: asyncio.to_thread(handle_and_log))
+    assert "KeyError" not in get_timeline()
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_what_a_library_logs_during_the_tests_own_call_does_not_fail_it(caplog):
+    fail_in_done_callback()
+    assert "KeyError" in caplog.text
+
+
+@pytest.mark.kube_simulation(seeds=1)
+@pytest.mark.parametrize(
+    "name", ["logged in a thread", "callback", "thread", "run_in_executor", "HTTP handler"]
+)
+async def test_a_containers_failure_in_the_background_is_only_in_the_timeline(name):
+    async def main():
+        BACKGROUND_WORK[name](asyncio.get_running_loop())
+        await asyncio.sleep(5)
+
+    await Container(main)
+    assert "container web raised KeyError('background')\n" in get_timeline()
+
+
+def run_library(source, name="library"):
+    """Runs code that looks installed, in a thread of the test."""
+    code = compile(source, "site-packages/library.py", "exec")
+    names = {"__name__": name, "call": raise_error, "log": logging.getLogger(name)}
+    simulate(lambda: asyncio.to_thread(exec, code, names))
+
+
+@pytest.mark.parametrize(
+    ("name", "call", "level"),
+    [("tenacity", "call()", "error"), ("library", "call()", "warning"), ("library", "{}[0]", "error")],
+    ids=["a retry", "a warning", "its own error"],
+)
+def test_a_library_may_log_an_exception_that_it_handles(name, call, level, caplog):
+    run_library(f"try: {call}\nexcept KeyError: log.{level}('failed', exc_info=True)", name)
+    assert "KeyError" in caplog.text
+
+
+def test_a_library_that_logs_only_a_text_does_not_hide_the_exception():
+    with pytest.raises(KeyError, match="background"):
+        run_library("try: call()\nexcept KeyError: log.error('failed')")

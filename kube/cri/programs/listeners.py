@@ -21,20 +21,34 @@ def can_list_listeners() -> bool:
 
 def is_session_listening(session: int, port: int) -> bool:
     """Returns whether any process in the session is listening on the TCP port."""
-    sockets = {f"socket:[{inode}]" for inode in _listening_socket_inodes(port)}
+    sockets = dict(_list_listening_sockets(port)).keys()
     return bool(sockets) and any(
         not sockets.isdisjoint(_list_open_files(process)) for process in _session_processes(session)
     )
 
 
-def _listening_socket_inodes(port: int) -> Iterator[str]:
-    """Yields the inodes of the sockets that listen on a port."""
+def find_listening_processes(port: int) -> list[int]:
+    """Returns the PIDs that listen on a TCP port. Another user's open files are hidden, so all processes of
+    that user count, unless it is root.
+    """
+    sockets = dict(_list_listening_sockets(port))
+    found = []
+    for process in _PROC.glob("[0-9]*"):
+        with suppress(OSError):
+            files = set(_list_open_files(process))
+            if files & sockets.keys() or (not files and process.stat().st_uid in {*sockets.values()} - {0}):
+                found.append(int(process.name))
+    return found
+
+
+def _list_listening_sockets(port: int) -> Iterator[tuple[str, int]]:
+    """Yields the name of each socket among the open files, and its owner's UID."""
     for table in ("tcp", "tcp6"):
         with suppress(OSError):
             for line in (_PROC / "net" / table).read_text().splitlines()[1:]:
                 fields = line.split()
                 if fields[3] == _TCP_LISTEN_STATE and int(fields[1].rpartition(":")[2], 16) == port:
-                    yield fields[9]
+                    yield f"socket:[{fields[9]}]", int(fields[7])
 
 
 def _session_processes(session: int) -> Iterator[Path]:

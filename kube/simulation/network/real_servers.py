@@ -1,8 +1,8 @@
 """Relays in-memory connections to the real servers that image rules name.
 
-A server that is slow looks the same as one that has nothing to say. So after a request, virtual time first stands
-still. If no reply comes, it runs for a while at the speed of real time, because the server may be waiting for
-another client or for its own clock.
+After a request, virtual time first stands still. If no reply comes, it runs for a while at the speed of real time,
+because the server may be waiting for another client or for its own clock. Real time here is that of a ``ServerClock``,
+which stops while a server is busy.
 """
 
 import errno
@@ -10,12 +10,12 @@ import math
 import re
 import selectors
 import socket
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from kube.simulation.network.hosts import Address
+from kube.simulation.network.server_clock import SAMPLE_SECONDS, ServerClock
 from kube.simulation.network.tcp import WINDOW_BYTES, ConnectedSocket, Kernel, build_os_error
 from kube.simulation.scope import use_real_functions
 
@@ -40,11 +40,14 @@ _Selector: Final = getattr(selectors, "PollSelector", selectors.SelectSelector)
 class _Relay:
     """The server's end of an in-memory connection, and the real connection behind it."""
 
-    def __init__(self, kernel: Kernel, inner: ConnectedSocket, real: socket.socket) -> None:
+    def __init__(
+        self, kernel: Kernel, clock: ServerClock, inner: ConnectedSocket, real: socket.socket
+    ) -> None:
         self.inner = inner
         self.real = real
         self.has_client_begun: bool | None = None
         """Whether the first data came from the client."""
+        self._clock = clock
         self._now = kernel.loop.time
         self._standstill = STANDSTILL_SECONDS
         self._unsent = b""
@@ -54,7 +57,7 @@ class _Relay:
         self._limit_clock(0.0, 0.0)
 
     def _limit_clock(self, standstill: float, duration: float, speed: float = 1.0) -> None:
-        self._real_start = time.perf_counter() + standstill
+        self._real_start = self._clock.now + standstill
         self._virtual_start = self._now()
         self._duration = duration
         self._speed = speed
@@ -65,7 +68,7 @@ class _Relay:
 
     def get_time_limit(self) -> float:
         """Returns the virtual time that the clock may have reached by now."""
-        elapsed = (time.perf_counter() - self._real_start) * self._speed
+        elapsed = (self._clock.now - self._real_start) * self._speed
         if elapsed >= self._duration or not self.events:
             return math.inf
         return self._virtual_start + max(elapsed, 0.0)
@@ -75,7 +78,7 @@ class _Relay:
         if target <= self.get_time_limit():
             return 0.0
         span = min(target - self._virtual_start, self._duration)
-        return self._real_start + span / self._speed - time.perf_counter()
+        return self._real_start + span / self._speed - self._clock.now
 
     @property
     def events(self) -> int:
@@ -139,6 +142,7 @@ class RealServers:
         """The servers that were reached, and whether each may speak before its client."""
         self.relays: dict[_Relay, Address] = {}
         self._kernel = kernel
+        self._clock = ServerClock(kernel.findings)
 
     def connect(self, address: Address) -> socket.socket:
         """Raises OSError."""
@@ -150,11 +154,14 @@ class RealServers:
                 raise build_os_error(errno.ECONNREFUSED, reason) from error
             real.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             real.setblocking(False)
+            if address not in self.used:
+                with suppress(OSError):  # the server has reset the connection
+                    self._clock.watch(real.getpeername())
         return real
 
     def add_relay(self, address: Address, real: socket.socket, inner: ConnectedSocket) -> None:
         with use_real_functions():
-            relay = _Relay(self._kernel, inner, real)
+            relay = _Relay(self._kernel, self._clock, inner, real)
             if self.used.setdefault(address, True):
                 relay.expect_greeting()
         self.relays[relay] = address
@@ -164,6 +171,7 @@ class RealServers:
         something first, this sets the time of that, and the loop has new work.
         """
         with use_real_functions(), _Selector() as selector:
+            self._clock.update()
             if self._forward_requests():
                 return False
             for relay in self.relays:
@@ -171,8 +179,12 @@ class RealServers:
                     selector.register(relay.real, relay.events, relay)
             if not selector.get_map():
                 return True
-            seconds = max(relay.get_wait(target) for relay in self.relays)
-            ready = {key.data for key, _ in selector.select(seconds)}
+            while True:
+                seconds = max(relay.get_wait(target) for relay in self.relays)
+                ready = {key.data for key, _ in selector.select(min(seconds, SAMPLE_SECONDS))}
+                self._clock.update()
+                if ready or seconds <= 0:
+                    break
             limit = min(relay.get_time_limit() for relay in self.relays)
             if ready and limit < math.inf:
                 set_time(min(limit, target))

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from contextvars import Context, ContextVar, copy_context
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from heapq import heappop
 from pathlib import Path
 from threading import get_ident
@@ -23,6 +23,7 @@ from greenlet import getcurrent, greenlet
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
+from kube.simulation.patches.native_sockets import NativeSockets
 from kube.simulation.patches.private_modules import PrivateModules, clear_library_caches
 from kube.simulation.patches.scheduler import MAX_UNWINDS, RunEnded, Scheduler, SimulatedThread
 from kube.simulation.patches.state import ProcessState
@@ -95,6 +96,11 @@ class PatchedLoop(VirtualTimeLoop):
         self._context = Context()
         self._modules: PrivateModules | None = None
         self._is_over = False
+
+    @cached_property
+    def native_sockets(self) -> NativeSockets:
+        relays = self.network.real_servers.relays
+        return NativeSockets(self.findings, lambda: [each.real.fileno() for each in relays], self.cleanup)
 
     # Processes
 
@@ -188,6 +194,7 @@ class PatchedLoop(VirtualTimeLoop):
         timers, due = self._timers, self._due
         self._wake_waiters()  # the callback that has just blocked may have made others ready
         while True:
+            self.native_sockets.check()
             self._clock_reads = 0
             self._busy_iterations = self._busy_iterations + 1 if due else 0
             # A task that a timer wakes must see that timer's time, so that a sleep has its exact length.

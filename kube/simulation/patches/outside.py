@@ -26,6 +26,7 @@ def refuse(what: str, remedy: str) -> Any:
 
 def warn_of_native_client(library: str, alternative: str) -> Any:
     def call(real: Any, /, *arguments: Any, **options: Any) -> Any:
+        get_loop().native_sockets.is_watching = False
         get_loop().findings.warn(
             f"{library} connects from C, so it uses the real network, without the cluster's names, virtual time or "
             f"faults. Use {alternative}, or {REAL_TIME_ADVICE}."

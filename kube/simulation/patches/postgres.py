@@ -33,6 +33,7 @@ class _Tunnel:
         self._inner = inner
         self._unsent = b""
         loop.tunnels[self] = None
+        loop.native_sockets.tunnel_ports.add(self.port)
 
     def copy_data(self) -> None:
         inner = self._inner
@@ -91,6 +92,7 @@ def _attempt_connection(psycopg: Any, real: Any, parameters: dict[str, Any]) -> 
     address = parameters.get("hostaddr", ""), int(parameters.get("port") or _DEFAULT_PORT)
     if not address[0] or is_for_host(address):
         warn_of_host("Postgres")
+        loop.native_sockets.is_watching = False
         return real(**parameters)
     try:
         timeout = psycopg.conninfo.timeout_from_conninfo(parameters)

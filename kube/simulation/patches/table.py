@@ -7,6 +7,7 @@ applies from the moment when its module is imported. Names that a platform or ve
 from typing import Any, Final, NamedTuple
 
 from kube.simulation.patches import (
+    caught_errors,
     clocks,
     imports,
     locks,
@@ -37,8 +38,14 @@ CONTEXT_MANAGERS: Final = (
 )
 
 TABLE: Final = (
+    # Failures that a library would hide
     Row("_pytest.outcomes:OutcomeException", "__init__", outside.record_outcome, is_unconditional=True),
     Row("_pytest.outcomes:Exit", "__init__", outside.record_outcome, is_unconditional=True),
+    Row("logging:Logger", "handle", caught_errors.observe_log_record, is_unconditional=True),
+    Row("socketserver:BaseServer", "handle_error", caught_errors.observe_report),
+    Row("wsgiref.handlers:BaseHandler", "log_exception", caught_errors.observe_report),
+    Row("falcon:Request", "log_error", caught_errors.observe_report),
+    Row("bottle:HTTPError", "__init__", caught_errors.observe_report),
     # Clocks
     Row("time", "monotonic perf_counter", clocks.read_seconds),
     Row("time", "monotonic_ns perf_counter_ns", clocks.read_nanoseconds),
@@ -77,8 +84,6 @@ TABLE: Final = (
     Row("anyio.lowlevel:RunVar", "_current_vars", threads.get_anyio_variables),
     Row("anyio._backends._asyncio", "find_root_task", threads.find_anyio_root_task),
     Row("anyio._backends._asyncio:WorkerThreadPool", "submit", threads.submit_to_anyio),
-    Row("socketserver:BaseServer", "handle_error", threads.report_handler_error),
-    Row("wsgiref.handlers:BaseHandler", "log_exception", threads.report_handler_error),
     Row("sqlite3.dbapi2", "connect", sqlite.connect),
     # Blocking sockets
     Row("socket", "getaddrinfo", sockets.get_address_info),
@@ -120,6 +125,11 @@ TABLE: Final = (
     Row("asyncio:BaseEventLoop", "run_forever run_until_complete", outside.run_event_loop),
     Row("uvloop:Loop", "run_forever run_until_complete", outside.run_event_loop),
     Row("psycopg:AsyncConnection", "connect", refuse("psycopg's AsyncConnection", "use asyncpg")),
+    # NativeSockets finds the other libraries, but only if their sockets outlast a callback.
+    Row("pyodbc", "connect", warn_of_native_client("pyodbc", "a driver in pure Python")),
+    Row("pymssql", "connect", warn_of_native_client("pymssql", "python-tds")),
+    Row("pylibmc:Client", "__init__", warn_of_native_client("pylibmc", "pymemcache")),
+    Row("curl_cffi:Curl", "__init__", warn_of_native_client("curl_cffi", "httpx")),
     Row("psycopg2", "connect", warn_of_native_client("psycopg2", "psycopg 3 or asyncpg")),
     Row("MySQLdb.connections:Connection", "__init__", warn_of_native_client("mysqlclient", "PyMySQL")),
     Row("grpc", "insecure_channel secure_channel server", warn_of_native_client("grpcio", "grpclib")),

@@ -3,7 +3,6 @@
 import asyncio
 import copy
 import queue
-import sys
 import threading
 from concurrent import futures
 from concurrent.futures import thread as pools
@@ -109,9 +108,3 @@ def submit_to_anyio(real: Any, pool: Any, *arguments: Any) -> Any:
 def find_anyio_root_task(_: Any) -> asyncio.Future[None]:
     """AnyIO stops its workers when the result is done."""
     return get_loop().get_state().main_ended
-
-
-def report_handler_error(real: Any, *arguments: Any, **options: Any) -> None:
-    """The standard library's servers print their handlers' exceptions without a logger."""
-    get_loop().on_handler_error(sys.exception())
-    real(*arguments, **options)

@@ -1,6 +1,8 @@
 import asyncio
 import socket
 import socketserver
+import subprocess
+import sys
 import threading
 import time
 from contextlib import suppress
@@ -8,7 +10,8 @@ from contextlib import suppress
 import pytest
 
 from kube import ImageRule
-from kube.simulation.network import real_servers
+from kube.simulation.network import real_servers, server_clock
+from tests.platforms import needs
 from tests.simulation.network.pods import add_pod, add_service, get_timeline, now
 from tests.simulation.patches.runs import simulate
 
@@ -104,3 +107,44 @@ def test_a_server_that_does_not_run_is_named():
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
         run_with_server(unused.getsockname(), test)
+
+
+BUSY_ECHO = """
+import socket, time
+server = socket.create_server(("127.0.0.1", 0))
+print(server.getsockname()[1], flush=True)
+with server.accept()[0] as peer:
+    for byte in peer.recv(100):
+        end = time.monotonic() + 1
+        while time.monotonic() < end:
+            pass
+        peer.send(bytes([byte]))
+"""
+
+
+@pytest.fixture
+def busy_address(monkeypatch):
+    monkeypatch.setattr(real_servers, "STANDSTILL_SECONDS", 0.5)
+    with subprocess.Popen([sys.executable, "-S", "-c", BUSY_ECHO], stdout=subprocess.PIPE) as server:
+        yield "127.0.0.1", int(server.stdout.readline())
+        server.kill()
+
+
+@needs.proc
+def test_the_clock_waits_for_a_busy_server_also_in_the_middle_of_a_reply(busy_address):
+    async def test(_):
+        async with asyncio.timeout(1):
+            await echo(await asyncio.open_connection("db", 80))
+
+    run_with_server(busy_address, test)
+
+
+@needs.proc
+def test_a_server_that_never_pauses_gets_a_warning_instead_of_stopping_the_clock(busy_address, monkeypatch):
+    async def test(_):
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(echo(await asyncio.open_connection("db", 80), bytes(100)), 0.1)
+
+    monkeypatch.setattr(server_clock, "MAX_BUSY_SECONDS", 0.1)
+    with pytest.warns(RuntimeWarning, match="A real server was busy"):
+        run_with_server(busy_address, test)

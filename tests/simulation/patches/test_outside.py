@@ -1,5 +1,6 @@
 import asyncio
 import multiprocessing
+import os
 import socket
 import ssl
 import subprocess
@@ -9,6 +10,8 @@ from contextlib import closing, suppress
 import pytest
 
 from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.scope import use_real_functions
+from tests.platforms import needs
 from tests.simulation.patches.runs import Container, simulate
 
 
@@ -85,3 +88,39 @@ def test_a_library_that_connects_from_c_gets_a_warning():
         pytest.warns(RuntimeWarning, match="grpcio.*grpclib"),
     ):
         simulate(test)
+
+
+@needs.socket_descriptors
+@pytest.mark.parametrize("default_timeout", [None, 5])
+def test_an_unknown_library_that_connects_from_c_gets_one_warning(default_timeout, request):
+    async def main():
+        for _ in range(2):
+            native = socket.SocketType()  # the patches can't change this type
+            native.setblocking(True)
+            native.connect(server.getsockname())
+            descriptor = native.detach()
+            await asyncio.sleep(1)
+            assert os.get_blocking(descriptor)
+            os.close(descriptor)
+
+    socket.setdefaulttimeout(default_timeout)
+    request.addfinalizer(lambda: socket.setdefaulttimeout(None))
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        message = f"a socket to port {server.getsockname()[1]} from C.*on real time"
+        with pytest.warns(RuntimeWarning, match=message) as caught:
+            simulate(lambda: Container(main))
+    assert len(caught) == 1
+
+
+def test_the_sockets_of_python_and_those_from_before_the_test_get_no_warning(recwarn):
+    async def test():
+        with use_real_functions():
+            client = socket.create_connection(server.getsockname())
+        first, second = socket.socketpair()
+        with client, first, second:
+            await asyncio.sleep(1)
+
+    with socket.create_server(("127.0.0.1", 0)) as server, closing(socket.SocketType()) as earlier:
+        earlier.connect(server.getsockname())
+        simulate(test)
+    assert not recwarn
