@@ -32,7 +32,7 @@ from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Binding, Event
 from kube.apimachinery.meta.v1 import Preconditions, Status
 from kube.apimachinery.watch import WatchEvent
-from kube.base.durations import Span
+from kube.base.durations import Span, WholeSeconds
 from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata

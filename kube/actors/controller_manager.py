@@ -25,6 +25,7 @@ from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.concurrency.offload import offload
+from kube.base.durations import Span, to_seconds
 from kube.base.logging import USER, get_logger
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.lister import Lister
@@ -271,9 +272,10 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         recorder = broadcaster.recorder(EVENT_SOURCES.get(name, f"{name}-controller"))
         ref: Ref[ControllerMessage]
 
-        def enqueue_after(key: str, seconds: float) -> None:
+        def enqueue_after(key: str, seconds: Span) -> None:
+            delay = to_seconds(seconds, "the delay")
             try:
-                ref.tell(AddAfter(key, seconds) if seconds > 0 else key)
+                ref.tell(AddAfter(key, delay) if delay > 0 else key)
             except ActorStoppedError:
                 return
 

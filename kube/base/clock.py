@@ -14,6 +14,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Protocol
 
+from kube.base.durations import Span, to_seconds
+
 
 class Clock(Protocol):
     """A source of wall-clock time, monotonic time and sleeps, which may be virtual.
@@ -197,9 +199,9 @@ class LoopClock:
         """Set the wall clock as an administrator would."""
         self._anchor = now - self.monotonic()
 
-    async def sleep(self, seconds: float) -> None:
+    async def sleep(self, seconds: Span) -> None:
         """Wait on the event loop's time, which may be virtual."""
-        await asyncio.sleep(seconds)
+        await asyncio.sleep(to_seconds(seconds, "seconds"))
 
 
 class StallTolerantClock:

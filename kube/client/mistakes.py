@@ -22,6 +22,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.arguments import Conversions, identity_converter
 from kube.apimachinery.errors import ApiError, InvalidError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions
+from kube.base.durations import to_whole_seconds
 from kube.client import models
 
 _MAX_ERRORS_SHOWN: Final = 5
@@ -32,13 +33,14 @@ _PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
     # Existing programs pass these with the wrong type, such as limit="10", so convert rather than raise.
     "dry_run": bool,
-    "grace_period_seconds": int,
+    "grace_period_seconds": lambda given: int(to_whole_seconds(given, "grace_period_seconds")),
     "limit": int,
     # In patch(obj, model), the model arrives as `name`, the second positional parameter.
     "name": models.to_manifest,
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
-    "timeout_seconds": lambda given: ceil(float(given)),
+    "since_seconds": lambda given: ceil(to_whole_seconds(given, "since_seconds")),
+    "timeout_seconds": lambda given: ceil(float(to_whole_seconds(given, "timeout_seconds"))),
     # These arguments are validated later, with better error messages.
     "field_selector": identity_converter,
     "label_selector": identity_converter,

@@ -12,6 +12,7 @@ from kube.api.types.core_v1 import Binding, Pod
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
 from kube.base.callbacks import require_non_async_function
+from kube.base.durations import WholeSeconds, to_whole_seconds
 from kube.base.on_demand import LazyModule
 from kube.client.interface import (
     NO_OPTIONS,
@@ -386,7 +387,7 @@ class TypedClient:
         name: str,
         *,
         namespace: str | None = None,
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         propagation_policy: PropagationPolicy | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
@@ -406,7 +407,7 @@ class TypedClient:
         namespace: str | None = None,
         label_selector: Selector = "",
         field_selector: Selector = "",
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         propagation_policy: PropagationPolicy | None = None,
         dry_run: bool = False,
     ) -> ObjectList[T]:
@@ -566,14 +567,14 @@ def _encode_patch(
 
 
 def _build_delete_options(
-    grace_period_seconds: int | None,
+    grace_period_seconds: WholeSeconds | None,
     propagation_policy: str | None,
     preconditions: Preconditions | None,
 ) -> DeleteOptions | None:
     if grace_period_seconds is None and propagation_policy is None and preconditions is None:
         return None
     return DeleteOptions(
-        grace_period_seconds=grace_period_seconds,
+        grace_period_seconds=to_whole_seconds(grace_period_seconds, "grace_period_seconds"),
         propagation_policy=propagation_policy,
         preconditions=preconditions,
     )

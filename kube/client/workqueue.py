@@ -14,6 +14,7 @@ from typing import Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
+from kube.base.durations import Seconds, convert_duration_fields
 from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 
 K = TypeVar("K", bound=Hashable)
@@ -30,10 +31,14 @@ class Result(Struct, frozen=True):
     not reset.
     """
 
-    requeue_after: float | None = None
+    requeue_after: Seconds | None = None
     """The seconds after which the key is reconciled again, or None to wait for the next change."""
     deferred: bool = False
     """Whether the work was only postponed, in which case the key's failure backoff is not reset."""
+
+    def __post_init__(self) -> None:
+        if self.requeue_after is not None:
+            convert_duration_fields(self, "requeue_after")
 
 
 class InvalidObjectError(ValueError):

@@ -126,9 +126,9 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The path of a static pod manifest, or of a directory of manifests."""
     allowed_unsafe_sysctls: tuple[str, ...] = ()
     """Sysctls that pods may set in addition to the safe ones. A name may end with ``*``."""
-    container_backoff_initial: float = 10.0
+    container_backoff_initial: Seconds = 10.0
     """The first CrashLoopBackOff delay, in seconds."""
-    container_backoff_max: float = 300.0
+    container_backoff_max: Seconds = 300.0
     """The longest CrashLoopBackOff delay, in seconds."""
     extra_mounts: tuple[ExtraMount, ...] = ()
     """The host paths that are available on a real node for hostPath and local volumes."""
@@ -142,6 +142,8 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
             self,
             "node_status_report_frequency",
             "node_status_update_frequency",
+            "container_backoff_initial",
+            "container_backoff_max",
             whole=("node_lease_duration_seconds",),
         )
         amounts = {"capacity": self.capacity, "reserved": self.reserved}

@@ -41,7 +41,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import finish_despite_cancellation
-from kube.base.durations import Span, parse_positive_duration
+from kube.base.durations import Span, WholeSeconds, parse_positive_duration
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.custom_kinds import CustomResourceTracker
@@ -543,7 +543,7 @@ class Client(TypedClient):
         name: str = "",
         *,
         namespace: str | None = None,
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         propagation_policy: PropagationPolicy | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
@@ -575,7 +575,7 @@ class Client(TypedClient):
         name: str | Object,
         *,
         namespace: str | None = None,
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
     ) -> Status:
@@ -688,7 +688,7 @@ class Client(TypedClient):
         label_selector: Selector = "",
         field_selector: Selector = "",
         resource_version: str | None = None,
-        timeout_seconds: int | None = None,
+        timeout_seconds: WholeSeconds | None = None,
         bookmarks: bool = False,
         send_initial_events: bool | None = None,
         buffer: int | None = None,
@@ -924,7 +924,7 @@ class Client(TypedClient):
         container: str = "",
         namespace: str | None = None,
         tail_lines: int | None = None,
-        since_seconds: int | None = None,
+        since_seconds: WholeSeconds | None = None,
         previous: bool = False,
         timestamps: bool = False,
         follow: Literal[False] = False,

@@ -13,7 +13,7 @@ from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Binding, Event
 from kube.apimachinery.meta.v1 import Preconditions, Status
 from kube.apimachinery.watch import WatchEvent
-from kube.base.durations import Span
+from kube.base.durations import Span, WholeSeconds
 from kube.client.classes.model import CustomResource
 from kube.client.interface import ObjectList
 from kube.client.keys import HasMetadata
@@ -156,7 +156,7 @@ class BlockingClient(BlockingProxy):
         name: str = "",
         *,
         namespace: str | None = None,
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         propagation_policy: PropagationPolicy | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
@@ -170,7 +170,7 @@ class BlockingClient(BlockingProxy):
         namespace: str | None = None,
         label_selector: Selector = "",
         field_selector: Selector = "",
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         propagation_policy: PropagationPolicy | None = None,
         dry_run: bool = False,
     ) -> ObjectList[T]:
@@ -184,7 +184,7 @@ class BlockingClient(BlockingProxy):
         name: str | Object,
         *,
         namespace: str | None = None,
-        grace_period_seconds: int | None = None,
+        grace_period_seconds: WholeSeconds | None = None,
         preconditions: Preconditions | None = None,
         dry_run: bool = False,
     ) -> Status:
@@ -269,7 +269,7 @@ class BlockingClient(BlockingProxy):
         container: str = "",
         namespace: str | None = None,
         tail_lines: int | None = None,
-        since_seconds: int | None = None,
+        since_seconds: WholeSeconds | None = None,
         previous: bool = False,
         timestamps: bool = False,
         follow: Literal[False] = False,
@@ -421,7 +421,7 @@ class BlockingClient(BlockingProxy):
         label_selector: Selector = "",
         field_selector: Selector = "",
         resource_version: str | None = None,
-        timeout_seconds: int | None = None,
+        timeout_seconds: WholeSeconds | None = None,
         bookmarks: bool = False,
         send_initial_events: bool | None = None,
         buffer: int | None = None,

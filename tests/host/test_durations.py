@@ -1,13 +1,16 @@
 """Every duration of the public API is a number of seconds, a string or a timedelta."""
 
+import time
 from datetime import timedelta
 from functools import partial
 
 import pytest
 
 from kube import AuthenticationOptions, Cluster, ClusterConfig, ElectionConfig, KubeletConfig
-from kube.actors import Supervision
-from kube.types import Tuning
+from kube.actors import Result, Supervision
+from kube.simulation import LoopClock
+from kube.types import AuditWebhookOptions, Phase, Tuning
+from tests.cri.programs.workloads import build_pod
 
 FIELDS = [
     (ClusterConfig, "shutdown_grace_period"),
@@ -17,6 +20,10 @@ FIELDS = [
     (partial(KubeletConfig, node_name="a"), "node_lease_duration_seconds"),
     (AuthenticationOptions, "webhook_seconds"),
     (Supervision, "period"),
+    (partial(KubeletConfig, node_name="a"), "container_backoff_max"),
+    (partial(AuditWebhookOptions, target=None), "max_wait"),
+    (partial(Phase, 1), "seconds"),
+    (Result, "requeue_after"),
     (Tuning, "event_ttl"),
 ]
 
@@ -36,3 +43,18 @@ async def test_a_leases_ttl_takes_each_form():
             90,
             90,
         ]
+
+
+@pytest.mark.kube_simulation(seeds=1, nodes=1, manifests=build_pod())
+@pytest.mark.parametrize("span", [90, "1m30s", timedelta(seconds=90)], ids=str)
+async def test_the_client_takes_each_form(kube_cluster, span):
+    client = kube_cluster.client
+    await client.wait_for("pod/web")
+    start = time.monotonic()
+    async with client.watch("secret", timeout_seconds=span) as events:
+        assert [each async for each in events] == []
+    await LoopClock(0).sleep(span)
+    assert time.monotonic() - start == pytest.approx(180, abs=1)
+    assert await client.logs("web", since_seconds=span) == ""
+    pod = await client.delete("pod/web", grace_period_seconds=span)
+    assert pod.metadata.deletion_grace_period_seconds == 90

@@ -5,6 +5,7 @@ from typing import Any, ClassVar, Generic, TypeVar
 
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
+from kube.base.durations import Seconds
 
 M = TypeVar("M")
 
@@ -17,7 +18,7 @@ class Behavior(Generic[M]):
     supervision: ClassVar[Supervision] = Supervision()
     """How this actor's children are supervised."""
 
-    stop_timeout: ClassVar[float] = 1.0
+    stop_timeout: ClassVar[Seconds] = 1.0
     """The number of seconds that the running handler may take during a stop before it is cancelled. `on_stop`
     then gets the same time.
     """

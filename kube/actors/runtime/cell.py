@@ -30,6 +30,7 @@ from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
 from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.concurrency.timers import Timer
+from kube.base.durations import to_seconds
 from kube.base.logging import USER, get_logger
 
 C = TypeVar("C")
@@ -280,7 +281,7 @@ class ActorCell:
         """Returns the timeout for one shutdown step. A step gets a short grace period even past the deadline,
         in case the event loop was blocked.
         """
-        timeout = self.actor.stop_timeout
+        timeout: float = to_seconds(self.actor.stop_timeout, "stop_timeout")
         if deadline is not None:
             timeout = min(timeout, max(CANCEL_GRACE_SECONDS, deadline - asyncio.get_running_loop().time()))
         return timeout

@@ -16,6 +16,7 @@ from kube.base.cause import Cause
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import Timer
+from kube.base.durations import Span, to_seconds
 from kube.base.logging import Logger, get_logger
 
 M = TypeVar("M")
@@ -135,14 +136,15 @@ class Context(Generic[M]):
         task.add_done_callback(lambda _: work.close())
         return reply
 
-    def after(self, seconds: float, message: M) -> Timer:
+    def after(self, seconds: Span, message: M) -> Timer:
         """Send `message` to this actor after `seconds` on the system's clock."""
-        if math.isnan(seconds):  # it would disorder the timers of all actors
+        delay = to_seconds(seconds, "the delay")
+        if math.isnan(delay):  # it would disorder the timers of all actors
             raise ValueError("the delay is a number of seconds, not nan")
         # Drop finished timers only when the list has doubled, to avoid quadratic time.
         if len(self._timers) >= self._prune_at:
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
-        timer = self.system.timers.call_later(seconds, self._cell.mailbox.force_put, message)
+        timer = self.system.timers.call_later(delay, self._cell.mailbox.force_put, message)
         self._timers.append(timer)
         return timer

@@ -5,6 +5,7 @@ from msgspec import Struct
 from kube.apiserver.audit.log import LogOptions
 from kube.apiserver.audit.policy import Policy
 from kube.apiserver.webhook.target import Target
+from kube.base.durations import Seconds, convert_duration_fields
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
@@ -12,8 +13,11 @@ class WebhookOptions(Struct, frozen=True, kw_only=True):
 
     target: Target
     """The server that receives the events."""
-    max_wait: float = 30.0
+    max_wait: Seconds = 30.0
     """The maximum time in seconds that an event waits for its batch to fill."""
+
+    def __post_init__(self) -> None:
+        convert_duration_fields(self, "max_wait")
 
 
 class AuditOptions(Struct, frozen=True, kw_only=True):

@@ -12,6 +12,7 @@ from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.base.aliases import accept_chance_as_rng, build_renamed_getattr
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
+from kube.base.durations import Seconds
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import IndexFunction
@@ -120,7 +121,7 @@ class Environment(Struct, metaclass=_AcceptsChance, frozen=True, kw_only=True):
     """The controller's random number generator."""
     gather: Gather
     """Runs several calls concurrently, and returns their results or exceptions."""
-    enqueue_after: Callable[[str, float], None]
+    enqueue_after: Callable[[str, Seconds], None]
     """``enqueue_after(key, seconds)`` adds a key to the controller's queue after a delay."""
     rest: Callable[[], Awaitable[None]]
     """Yields to other tasks if controllers have run for too long without a pause. Await it regularly during

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kube.base.durations import Seconds, convert_duration_fields
 from kube.cri.simulated import annotation_values
 
 REPEAT: Final = "repeat"
@@ -19,10 +20,13 @@ class Phase(Struct, frozen=True):
 
     value: Any
     """The value during this phase. If the ``to`` field is set, this is only the starting value."""
-    seconds: float = inf
+    seconds: Seconds = inf
     """The duration of the phase, in seconds."""
     to: Any = None
     """If set, the value changes linearly from ``value`` to ``to`` during the phase."""
+
+    def __post_init__(self) -> None:
+        convert_duration_fields(self, "seconds")
 
     def __str__(self) -> str:
         value = str(self.value).lower() if isinstance(self.value, bool) else str(self.value)
