@@ -23,7 +23,7 @@ class Run(NamedTuple):
     """The tests in their order. The run ends at the first that fails or hangs."""
     removed: str = ""
     hits: Path | None = None
-    """A folder for each test's ``switch.hits_file``, named after the test's ``id``."""
+    """A folder for each test's ``switch.hits_file``, named after the test's ``id``, and for a list of ``modules``."""
 
 
 Job = Generator[Run, list[float], None]
@@ -57,6 +57,9 @@ def _run_in_fork(run: Run, folder: str) -> NoReturn:
                 if reports.has_failed:
                     break
                 print(reports.seconds, file=file)
+        if run.hits:
+            with (run.hits / "modules").open("a") as file:
+                print(*(name for name in sys.modules if name.startswith("kube.")), file=file)
     finally:
         os._exit(0)
 

@@ -1,9 +1,12 @@
 """The pytest plugin that decides whether the tests catch the removal of each guard."""
 
+import gc
+import importlib
 import itertools
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -34,6 +37,12 @@ class Judge:
             size = min(200, len(session.items) // (2 * self._concurrency) + 1)
             batches = [session.items[start : start + size] for start in range(0, len(session.items), size)]
             run_jobs((self._record(each, Path(hits)) for each in batches), self._concurrency)
+            # Each fork would otherwise repeat the lazy imports.
+            Path(hits, "modules").touch()
+            for name in Path(hits, "modules").read_text().split():
+                with suppress(ImportError):
+                    importlib.import_module(name)
+        gc.freeze()
         run_jobs(map(self._judge, self._guards), self._concurrency)
         return True
 
