@@ -59,3 +59,14 @@ def test_the_timeline_has_the_cause_of_a_crash_and_shows_no_crash_as_a_plain_exi
     report = run_pod({"web": web}, 600).report
     assert "exit code 1: OSError: no database (see the manual)\n" in report
     assert "exited\n" not in report
+
+
+def test_a_missing_library_of_an_application_only_crashes_its_container(tmp_path):
+    (tmp_path / "main.py").write_text("import absent_library")
+    rule = ImageRule(image="web", app="main:app", directory=str(tmp_path))
+    assert "absent_library" in run_pod([rule], 5).report
+
+
+def test_the_tests_own_timeout_is_raised_as_it_is():
+    with pytest.raises(TimeoutError, match=r"^$"):
+        SeededRun(0, is_verbose=False).call(lambda: asyncio.wait_for(asyncio.sleep(2), 1), {})

@@ -1,6 +1,7 @@
 """Names, Services, probes and NetworkPolicies on virtual time."""
 
 import asyncio
+import logging
 import socket
 
 import pytest
@@ -193,3 +194,70 @@ async def test_pods_with_the_host_network_share_the_address_of_their_node(kube_c
     await kube_cluster.client.delete("pod/logs")
     await asyncio.sleep(5)
     assert await call(ip, 9100) == "metrics"
+
+
+async def test_an_address_is_checked_against_the_clusters_names(kube_cluster):
+    await add_service(kube_cluster, "web")
+    ips = [await add_pod(kube_cluster, "web"), (await kube_cluster.client.get("service/web")).spec.cluster_ip]
+    start = now()
+    for name in ("web", *ips):
+        assert await kube_cluster.address(name, 80) == (name, 80)
+    assert now() - start < 0.1
+    with pytest.raises(LookupError, match="not a name in the cluster"):
+        await kube_cluster.address("outside.invalid", 80)
+
+
+async def test_a_port_without_a_rule_is_refused_by_a_node_and_dropped_by_a_service(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    await add_service(kube_cluster, "web", ports=[{"port": 80, "protocol": "UDP"}])
+    assert await call("web") == "timeout"
+    assert get_timeline().endswith("has no rule for TCP port 80 of Service web")
+    with pytest.raises(ConnectionRefusedError, match="80 is not a node port"):
+        await call((await kube_cluster.client.get("pod/web")).status.host_ip)
+
+
+async def test_deleted_objects_leave_the_network(kube_cluster, caplog):
+    await kube_cluster.client.apply("{apiVersion: v1, kind: Namespace, metadata: {name: old}}")
+    await add_pod(kube_cluster, "web")
+    await add_service(kube_cluster, "web")
+    await add_policy(kube_cluster, "other")
+    ip = (await kube_cluster.client.get("service/web")).spec.cluster_ip
+    for name in ("service/web", "namespace/old", "networkpolicy/other", "node/node-2", "pod/web"):
+        await kube_cluster.client.delete(name)
+    await asyncio.sleep(30)
+    assert await call(ip) == "timeout"
+    assert not [each for each in caplog.records if each.levelno >= logging.ERROR]
+
+
+async def test_the_timeline_has_only_the_changes_that_matter(kube_cluster):
+    await add_pod(kube_cluster, "web-a")
+    await add_service(kube_cluster, "web")
+    await add_pod(kube_cluster, "client", 1)
+    assert await call("web") == await start_in("client", call("web")) == "web-a"
+    await add_pod(kube_cluster, "web-b")
+    await kube_cluster.kill_node("node-1")
+    before = get_timeline()
+    await kube_cluster.client.patch("node/node-0", {"metadata": {"labels": {"a": "b"}}})
+    await kube_cluster.client.patch("pod/web-a", {"metadata": {"labels": {"app": "other"}}})
+    await asyncio.sleep(3)
+    await kube_cluster.client.delete("pod/client")
+    await kube_cluster.client.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: picky},"
+        " spec: {nodeSelector: {a: c}, containers: [{name: a, image: a}]}}"
+    )
+    await asyncio.sleep(3)
+    assert "was killed" not in before
+    assert [line[13:] for line in get_timeline().removeprefix(before + "\n").splitlines()] == [
+        "the test stops routing Service web to web-a",
+        "pod client on node-1 is terminating",
+        "pod picky on no node is unschedulable",
+    ]
+
+
+async def test_policies_and_partitions_leave_a_pods_calls_to_itself_alone(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    await add_service(kube_cluster, "web")
+    await add_policy(kube_cluster, "web")
+    assert await call("web") == "timeout"
+    with kube_cluster.faults.partition("app=web"):
+        assert await start_in("web", call("web.default")) == "web"

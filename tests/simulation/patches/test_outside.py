@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 import pytest
 
 from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.patches.install import install_patches
 from kube.simulation.scope import use_real_functions
 from tests.platforms import needs
 from tests.simulation.patches.runs import Container, simulate
@@ -42,7 +43,17 @@ def run_second_loop():
         loop.run_forever()
 
 
+def call_own_server(call, **options):
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.socket(**options) as client:
+        client.setblocking(False)
+        call(client, server.getsockname())
+
+
 REFUSALS = {
+    "connect on a non-blocking socket": lambda: call_own_server(socket.socket.connect),
+    "sendto": lambda: call_own_server(
+        lambda sock, address: sock.sendto(b"", address), type=socket.SOCK_DGRAM
+    ),
     "create_datagram_endpoint": lambda: asyncio.get_running_loop().create_datagram_endpoint(None),
     "subprocess_exec": lambda: asyncio.create_subprocess_exec(sys.executable, "-V"),
     "multiprocessing": lambda: multiprocessing.Process().start(),
@@ -124,3 +135,41 @@ def test_the_sockets_of_python_and_those_from_before_the_test_get_no_warning(rec
         earlier.connect(server.getsockname())
         simulate(test)
     assert not recwarn
+
+
+def test_the_test_itself_may_start_a_subprocess_and_catch_an_outcome(recwarn):
+    async def test():
+        subprocess.run([sys.executable, "-S", "-c", ""], check=True)
+        with pytest.raises(pytest.fail.Exception):
+            pytest.fail("expected")
+
+    simulate(test)
+    assert not recwarn
+
+
+def test_a_second_simulation_with_patches_is_refused():
+    async def test():
+        with pytest.raises(RuntimeError, match="another simulation"), install_patches(None):
+            pass
+
+    simulate(test)
+
+
+def test_a_shared_modules_import_has_the_real_host(tmp_path, monkeypatch):
+    """Later containers and runs use what it leaves behind."""
+    (tmp_path / "probing_library.py").write_text(
+        """
+import atexit, random, socket, subprocess, sys
+subprocess.run([sys.executable, "-S", "-c", ""])
+with socket.socket(type=socket.SOCK_DGRAM) as probe:
+    probe.bind(("127.0.0.1", 0))
+KEYS = [random.random(), random.Random().random()]
+atexit.register(KEYS.clear)
+"""
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    keys = set()
+    for _ in range(2):
+        simulate(lambda: Container(lambda: asyncio.to_thread(exec, "import probing_library", {})))
+        keys.update(sys.modules.pop("probing_library").KEYS)
+    assert len(keys) == 4

@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from tests.simulation.network.pods import get_timeline
 from tests.simulation.patches.runs import Container, simulation
 
 pytestmark = simulation
@@ -117,3 +118,71 @@ async def test_a_blocking_call_holds_up_only_its_own_container():
     fired = []
     await asyncio.gather(Container(lambda: main("a", 3)), Container(lambda: main("b", 7)))
     assert fired == [("a", 3), ("b", 7)]
+
+
+async def test_an_ignored_signal_and_one_without_a_handler_do_not_end_the_container():
+    async def main():
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        os.kill(os.getpid(), 0)
+        signal.raise_signal(signal.SIGABRT)
+        with pytest.raises(ValueError, match="only works in main thread"):
+            await asyncio.to_thread(signal.signal, signal.SIGTERM, print)
+        await asyncio.sleep(5)
+
+    container = Container(main)
+    await asyncio.sleep(1)
+    container.terminate()
+    assert (await container, time.monotonic()) == (0, 5)
+    assert get_timeline().count("ignores its own signal") == 1
+
+
+async def test_the_tests_own_signal_handler_is_accepted_and_not_kept():
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGTERM, print)
+    assert not loop.remove_signal_handler(signal.SIGTERM)
+
+
+async def test_only_the_exit_functions_that_are_still_registered_run():
+    async def main():
+        atexit.register(steps.clear)
+        atexit.register(steps.append, "kept")
+        atexit.unregister(steps.clear)
+
+    steps = []
+    await Container(main)
+    assert steps == ["kept"]
+
+
+async def test_an_exit_with_zero_is_no_failure():
+    async def main():
+        asyncio.get_running_loop().call_soon(sys.exit)
+        await asyncio.sleep(5)
+
+    assert await Container(main) == 0
+    assert "!" not in get_timeline()
+
+
+async def test_a_container_that_is_killed_before_its_start_runs_nothing():
+    container = Container(lambda: pytest.fail("it has run"))
+    container.kill()
+    assert await container == 137
+
+
+async def test_a_killed_container_gets_no_sigterm():
+    container = Container(lambda: asyncio.sleep(5))
+    await asyncio.sleep(1)
+    container.kill()
+    container.terminate()
+    assert await container == 137
+    assert "SIGTERM" not in get_timeline()
+
+
+async def test_a_container_does_not_wait_for_the_threads_of_others():
+    threading.Timer(50, int).start()
+    await Container(lambda: asyncio.to_thread(time.sleep, 1))
+    assert time.monotonic() == 1
+
+
+async def test_a_failed_exit_without_output_says_so():
+    assert await Container(lambda: asyncio.sleep(1, 3)) == 3
+    assert "failed with exit code 3: no log" in get_timeline()

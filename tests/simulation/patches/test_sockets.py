@@ -1,4 +1,5 @@
 import asyncio
+import errno
 import http.client
 import http.server
 import select
@@ -6,12 +7,13 @@ import selectors
 import socket
 import threading
 import time
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import aiohttp
 import pytest
 from aiohttp import web
 
+from tests.platforms import needs
 from tests.simulation.network import pods
 from tests.simulation.patches.runs import simulate, simulation
 
@@ -105,3 +107,104 @@ async def test_aiohttp_compresses_a_large_websocket_message_and_sends_a_file(tmp
             assert await connection.receive_str() == "x" * 20_000
         assert await (await session.get("/files/file")).text() == "content"
     await runner.cleanup()
+
+
+@contextmanager
+def connect_pair():
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as client,
+        server.accept()[0] as peer,
+    ):
+        yield client, peer
+
+
+@simulation
+async def test_a_read_returns_what_has_arrived_unless_it_waits_for_all():
+    with connect_pair() as (client, peer):
+        assert peer.send(b"") == 0
+        for seconds in (1, 2, 3):
+            threading.Timer(seconds, peer.send, [b"x"]).start()
+        threading.Timer(4, peer.close).start()
+        assert [client.recv(9), client.recv(9, socket.MSG_WAITALL)] == [b"x", b"xx"]
+
+
+@simulation
+async def test_closing_a_socket_interrupts_its_reader():
+    with connect_pair() as (client, _):
+        threading.Timer(1, client.close).start()
+        with pytest.raises(OSError, check=lambda error: error.errno == errno.EBADF):
+            client.recv(1)
+
+
+@simulation
+async def test_select_returns_only_the_sockets_that_are_ready():
+    with connect_pair() as (client, peer):
+        peer.send(bytes(10**6))
+        assert select.select([], [], [], 5) == ([], [], [])
+        assert time.monotonic() > 5
+        assert select.select([client, peer], [client, peer], []) == ([client], [client], [])
+
+
+@simulation
+async def test_a_real_socket_keeps_its_real_calls():
+    first, second = socket.socketpair()
+    with first, second, selectors.DefaultSelector() as selector:
+        selector.register(first, selectors.EVENT_READ)
+        assert selector.select(0.002) == select.select([first], [], [], 0.002)[0] == []
+        assert time.monotonic() == 0
+        second.send(b"x")
+        assert first.recv(1) == b"x"
+
+
+@needs.socket_descriptors
+@simulation
+async def test_poll_and_sendmsg_work_on_real_and_on_simulated_sockets():
+    real = socket.socketpair()
+    with connect_pair() as simulated, real[0], real[1]:
+        for receiver, sender in (real, simulated):
+            poll = select.poll()
+            poll.register(receiver, select.POLLIN)
+            sender.sendmsg([b"a", b"b"])
+            sender.sendmsg([b"c"], [], 0, None)
+            assert poll.poll() == [(receiver.fileno(), select.POLLIN)]
+            assert receiver.recv(3, socket.MSG_WAITALL) == b"abc"
+
+
+@simulation
+async def test_lookups_know_the_own_host_and_can_insist_on_numbers():
+    assert socket.gethostbyname(socket.gethostname()) == "198.51.100.1"
+    with pytest.raises(socket.gaierror):
+        socket.getaddrinfo("localhost", 80, flags=socket.AI_NUMERICHOST)
+
+
+@simulation
+async def test_asyncio_takes_over_sockets_that_were_bound_or_connected_before():
+    listening = socket.create_server(("127.0.0.1", 80))
+    await asyncio.start_server(lambda _, writer: writer.write(b"x") or writer.close(), sock=listening)
+    client = socket.create_connection(("127.0.0.1", 80), source_address=("127.0.0.1", 81))
+    reader, writer = await asyncio.open_connection(sock=client)
+    del client
+    assert await reader.read() == b"x"
+    writer.close()
+
+
+@simulation
+async def test_only_the_options_of_tcp_sockets_are_restricted():
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+        assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST)
+
+
+@needs.unix_sockets
+def test_a_unix_socket_reaches_the_host_with_a_warning(tmp_path, monkeypatch):
+    async def test():
+        with socket.socket(socket.AF_UNIX) as client:
+            client.connect("socket")
+
+    monkeypatch.chdir(tmp_path)
+    with (
+        socket.create_server("socket", family=socket.AF_UNIX),
+        pytest.warns(RuntimeWarning, match="real host"),
+    ):
+        simulate(test)

@@ -1,7 +1,9 @@
 import _thread
 import asyncio
+import atexit
 import queue
 import sqlite3
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -205,3 +207,99 @@ def test_a_test_that_blocks_forever_times_out():
 
     with pytest.raises(TimeoutError, match="still waiting"):
         simulate(test)
+
+
+def test_a_killed_container_has_no_effect_while_it_unwinds():
+    async def main():
+        atexit.register(steps.append, "atexit")
+        try:
+            await asyncio.sleep(100)
+        finally:
+            with pytest.raises(OSError, match="has ended"):
+                await asyncio.open_connection("localhost", 80)
+            with suppress(UnsupportedIOError):
+                asyncio.get_running_loop().add_reader()
+            steps.append("unwound")
+
+    async def test():
+        container = Container(main)
+        await asyncio.sleep(1)
+        container.kill()
+
+    steps = []
+    simulate(test)
+    assert steps == ["unwound"]
+
+
+def test_an_exit_in_the_tests_own_callback_ends_the_run():
+    async def test():
+        asyncio.get_running_loop().call_soon(sys.exit, 3)
+        await asyncio.sleep(1)
+
+    with pytest.raises(SystemExit, match="3"):
+        simulate(test)
+
+
+def test_an_error_while_a_thread_unwinds_is_not_reported(caplog):
+    def work():
+        try:
+            time.sleep(100)
+        finally:
+            raise KeyError
+
+    async def test():
+        threading.Thread(target=work).start()
+        await asyncio.sleep(1)
+
+    simulate(test)
+    assert "KeyError" not in caplog.text
+
+
+@simulation
+async def test_wrong_uses_of_threads_and_sleep_raise_pythons_errors():
+    thread = threading.Timer(1, int)
+    thread.start()
+    with pytest.raises(RuntimeError, match="only be started once"):
+        thread.start()
+    with pytest.raises(ValueError, match="non-negative"):
+        time.sleep(-1)
+
+
+@simulation
+async def test_an_attempt_to_lock_without_waiting_lets_nothing_else_run():
+    lock = threading.Lock()
+    lock.acquire()
+    asyncio.get_running_loop().call_soon(lock.release)
+    assert not lock.acquire(blocking=False)
+    assert not lock.acquire(timeout=0)
+
+
+def test_a_lock_from_a_run_works_afterwards():
+    lock = simulate(lambda: asyncio.sleep(0, threading.Lock()))
+    assert (lock.acquire(), lock.acquire(timeout=0.001)) == (True, False)
+
+
+@simulation
+async def test_sqlite_waits_only_for_locks_and_follows_its_pragma(tmp_path):
+    first = asyncio.create_task(asyncio.to_thread(write, tmp_path, 60))
+    await asyncio.sleep(1)
+    with closing(sqlite3.connect(tmp_path / "db")) as database:
+        with pytest.raises(sqlite3.OperationalError, match="no such table"):
+            database.execute("SELECT * FROM missing")
+        assert time.monotonic() == 1
+        database.execute("PRAGMA busy_timeout = 500")
+        database.execute("PRAGMA busy_timeout")
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            database.execute("DELETE FROM t")
+        assert time.monotonic() == pytest.approx(1.5, abs=0.2)
+    await first
+
+
+@simulation
+async def test_sqlite_rolls_back_after_an_error_and_can_be_shared_on_request():
+    with closing(sqlite3.connect(":memory:", check_same_thread=False)) as database:
+        await asyncio.to_thread(database.execute, "CREATE TABLE t (a)")
+        with suppress(KeyError), database:
+            database.execute("INSERT INTO t VALUES (1)")
+            raise KeyError
+        assert database.execute("SELECT * FROM t").fetchall() == []

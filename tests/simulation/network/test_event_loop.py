@@ -1,0 +1,131 @@
+"""The loop's methods for names, servers and connections, without a cluster."""
+
+import asyncio
+import socket
+
+import pytest
+
+from kube.simulation import run
+from kube.simulation.loop import DeadlockError, UnsupportedIOError
+from kube.simulation.network import options
+from tests.simulation.network.pods import get_timeline
+from tests.simulation.patches.runs import Container
+
+
+def call_loop(call):
+    async def main():
+        return await call(asyncio.get_running_loop())
+
+    return run(main())
+
+
+async def pass_socket(method, kind):
+    with socket.socket(type=kind) as sock:
+        await method(asyncio.Protocol, sock=sock)
+
+
+async def listen_on(loop, *hosts):
+    return [await loop.create_server(asyncio.Protocol, each, 80) for each in hosts]
+
+
+async def connect_before_serving(loop):
+    await loop.create_server(asyncio.Protocol, "localhost", 80, start_serving=False)
+    await asyncio.open_connection("localhost", 80)
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "message"),
+    [
+        (lambda loop: loop.getaddrinfo("::1", 1, family=socket.AF_INET6), socket.gaierror, "only IPv4"),
+        (lambda loop: loop.getaddrinfo("localhost", 65536), OverflowError, "port must be"),
+        (lambda loop: loop.getaddrinfo("web", 1), socket.gaierror, "no Cluster with programs"),
+        (lambda loop: loop.getnameinfo(("192.0.2.1", 1), socket.NI_NAMEREQD), socket.gaierror, "no name"),
+        (lambda loop: loop.create_server(asyncio.Protocol), ValueError, "give either"),
+        (lambda loop: loop.create_connection(asyncio.Protocol), ValueError, "give either"),
+        (lambda loop: pass_socket(loop.create_connection, socket.SOCK_STREAM), UnsupportedIOError, "real"),
+        (lambda loop: pass_socket(loop.create_server, socket.SOCK_DGRAM), UnsupportedIOError, "UDP"),
+        (lambda loop: listen_on(loop, "192.0.2.1"), OSError, "not an address of the test"),
+        (lambda loop: listen_on(loop, "localhost", "0.0.0.0"), OSError, "already listens"),
+        (connect_before_serving, ConnectionRefusedError, "does not listen"),
+    ],
+)
+def test_a_call_that_cannot_work_says_why(call, error, message):
+    with pytest.raises(error, match=message):
+        call_loop(call)
+
+
+@pytest.mark.parametrize(
+    ("host", "port", "flags", "address"),
+    [
+        (None, "", 0, ("127.0.0.1", 0)),
+        (None, b"81", socket.AI_PASSIVE, ("0.0.0.0", 81)),
+        ("host.test", 1, 0, ("198.51.100.1", 1)),
+    ],
+)
+def test_the_forms_of_hosts_and_ports(host, port, flags, address):
+    assert call_loop(lambda loop: loop.getaddrinfo(host, port, flags=flags))[0][4] == address
+
+
+@pytest.mark.parametrize(
+    ("ip", "flags", "name"), [("192.0.2.1", 0, "192.0.2.1"), ("127.0.0.1", socket.NI_NAMEREQD, "localhost")]
+)
+def test_a_reverse_lookup_falls_back_to_the_address(ip, flags, name):
+    assert call_loop(lambda loop: loop.getnameinfo((ip, 1), flags)) == (name, "1")
+
+
+def test_two_addresses_share_a_port_and_a_free_port_skips_those_in_use():
+    async def main(loop):
+        await listen_on(loop, "127.0.0.1", "127.0.0.2")
+        await loop.create_server(asyncio.Protocol, "localhost", 32768)
+        (sock,) = (await loop.create_server(asyncio.Protocol, "localhost", 0)).sockets
+        assert (sock.getsockname()[1], sock.getsockopt(*options.KEEPALIVE)) == (32769, 0)
+
+    call_loop(main)
+
+
+def test_a_container_reaches_itself_by_its_name():
+    async def main():
+        await listen_on(asyncio.get_running_loop(), "0.0.0.0")
+        _, writer = await asyncio.open_connection("web", 80)
+        writer.write(b"x")
+        writer.close()
+        await writer.wait_closed()
+        assert "web -> 10.0.0.1:80: web closed the connection" in get_timeline()
+
+    call_loop(lambda _: Container(main))
+
+
+def test_keepalive_within_a_host_hides_no_deadlock():
+    async def main(loop):
+        await listen_on(loop, "localhost")
+        reader, writer = await asyncio.open_connection("localhost", 80)
+        writer.get_extra_info("socket").setsockopt(*options.KEEPALIVE, 1)
+        await reader.read()
+
+    with pytest.raises(DeadlockError):
+        call_loop(main)
+
+
+def test_the_network_leaves_the_users_task_factory_in_place():
+    def create_task(loop, coroutine, **options):
+        return asyncio.Task(coroutine, loop=loop, **options)
+
+    async def main(loop):
+        loop.set_task_factory(create_task)
+        await loop.getaddrinfo("localhost", 1)
+        assert loop.get_task_factory() is create_task
+
+    call_loop(main)
+
+
+def test_a_later_error_mentions_the_first_refusal_that_was_caught():
+    async def main(loop):
+        for method in (loop.add_reader, loop.add_writer):
+            with pytest.raises(UnsupportedIOError):
+                method()
+        raise KeyError
+
+    with pytest.raises(KeyError, match="Before this error, add_reader"):
+        call_loop(main)
+    with pytest.raises(UnsupportedIOError, check=lambda error: not hasattr(error, "__notes__")):
+        call_loop(lambda loop: loop.add_reader())
