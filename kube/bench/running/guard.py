@@ -147,8 +147,6 @@ class Guard:
             scaled = get_map(source.spec, field)
             if scaled and (str(scaled.get("kind")), str(scaled.get("name"))) not in own:
                 yield f"spec.{field}", NEIGHBORS
-        if not source.pod:
-            return
         for name in find_values(source.pod, "claimName"):
             if ("PersistentVolumeClaim", str(name)) not in own:
                 yield f"the PVC {name}", DISK
