@@ -1,6 +1,7 @@
 import pytest
 
 from kube.testing import KubeServer
+from tests.bench.fake_server import FakeServer
 from tests.cli.test_bench_run import in_a_folder_of_its_own  # noqa: F401  # a fixture for all tests here
 
 
@@ -9,3 +10,8 @@ def server(monkeypatch):
     monkeypatch.setattr("kube.bench.run.NEW_CRD_SECONDS", 0)
     with KubeServer(nodes=3) as running:
         yield running
+
+
+@pytest.fixture
+def fake(monkeypatch):
+    return FakeServer(monkeypatch)

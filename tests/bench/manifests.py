@@ -2,6 +2,7 @@ import json
 from pathlib import Path
 
 from kube.api.resources import build_builtin_resource_table
+from kube.bench.inputs.plan import Plan
 
 VERSIONS = {
     each.kind: f"{each.group}/{each.version}".lstrip("/")
@@ -80,3 +81,41 @@ def save_steps(objects, *steps, **workload):
     return save(
         {"workloads": [{"name": "a", "manifest": objects, **workload}], "steps": [{"create": "a"}, *steps]}
     )
+
+
+def plan_of(objects, *steps, namespace=None, setup=None, other=None, **workload):
+    """The workload ``a`` has the objects, and ``b`` has ``other``. Both are created before the steps."""
+    workloads = [{"name": "a", "manifest": objects, **workload}]
+    if other:
+        workloads.append({"name": "b", "manifest": other})
+    creates = [{"create": each["name"]} for each in workloads]
+    return Plan(
+        save({"setup": setup, "workloads": workloads, "steps": [*creates, *steps]}), namespace=namespace
+    )
+
+
+def patch_step(**body):
+    return {"patch": "a", "with": body}
+
+
+def pod(name="web", metadata=None, **spec):
+    return obj("Pod", name, metadata, spec=deployment(**spec)["spec"]["template"]["spec"])
+
+
+def workload(kind, name="web", pod_spec=None, **spec):
+    """Returns another kind with a pod template."""
+    spec["template"] = deployment(name, **(pod_spec or {}))["spec"]["template"]
+    return obj(kind, name, spec={"jobTemplate": {"spec": spec}} if kind == "CronJob" else spec)
+
+
+def pvc(name="web", **spec):
+    return obj("PersistentVolumeClaim", name, spec=CLAIM | spec)
+
+
+def mounts(*claims):
+    return [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in claims]
+
+
+def custom(tree):
+    """Returns a custom resource that has the kind and the fields of a built-in object."""
+    return tree | {"apiVersion": "example.com/v1"}

@@ -1,14 +1,17 @@
 """The tables and pages of ``kube bench run``."""
 
+import re
+
 import pytest
 from markdown_it import MarkdownIt
+from msgspec.structs import replace
 
 from kube.bench import rows
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
-from kube.bench.reporting import overview, page
+from kube.bench.reporting import busy, overview, page
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result, Threshold, Timeline
+from kube.bench.reporting.results import Check, Result, Row, Threshold, Timeline
 from kube.cli.bench import compare
 
 
@@ -58,3 +61,119 @@ def test_users_text_stays_text():
     rendered = MarkdownIt().enable("table").render(overview.render_markdown(result))
     assert rendered.count("&lt;img src=x&gt; | [a](b) *c* `d` # e") == 3
     assert "<img" not in page.page("w", [result])
+
+
+def list_headings(result):
+    return re.findall("<(?:h2|summary)>(.*?)<", page.page("w", [result]))
+
+
+@pytest.mark.parametrize(
+    ("verb", "is_watched", "times"),
+    [
+        ("create", True, "copy ready, watch lag, create latency"),
+        ("delete", True, "copy gone, delete latency"),
+        ("churn", True, "copy gone, copy ready, watch lag, delete latency, create latency"),
+        ("churn", False, "delete latency, create latency"),
+    ],
+)
+def test_a_step_has_only_the_rows_that_it_can_measure(verb, is_watched, times):
+    names = rows.list_possible_rows(Step(**{verb: "a"}), is_watched=is_watched, may_start_pods=False)
+    assert ", ".join(each.removesuffix(" max") for each in names if each.endswith(" max")) == times
+
+
+@pytest.mark.parametrize(
+    ("load", "judged"),
+    [
+        ({}, ["copy ready"]),
+        ({"connections": 1}, ["create latency"]),
+        ({"rate": 1}, ["copy ready", "create latency"]),
+    ],
+)
+def test_the_load_decides_which_times_are_judged(load, judged):
+    report = Report(Result(benchmark="b", rows=[]))
+    measurement = rows.Measurement(sample=Sample(1, 1.0), notes=["late", "late"])
+    for name in ("copy ready", "create latency"):
+        measurement.times[name].append(1)
+    rows.add_rows(report, Step(name="s", create="a", **load), measurement)
+    assert [row.name for row in report.result.rows if not row.is_detail] == [
+        "s: throughput",
+        *(f"s: {each} max" for each in judged),
+    ]
+    assert report.result.notes == ["s: late"]
+
+
+def test_a_threshold_is_checked_only_against_a_valid_measurement():
+    result = Result(
+        benchmark="b", rows=[Row("a", "ms", [1])], thresholds=[Threshold(name, 2, False) for name in "ab"]
+    )
+    assert result.check_thresholds() == [
+        Check("holds", "a is 1 ms, and must be at most 2 ms"),
+        Check("not checked", "b has no valid measurement"),
+    ]
+    assert replace(result, invalid=["why"]).check_thresholds()[0].outcome == "not checked"
+
+
+@pytest.mark.parametrize(
+    ("fields", "verdict"),
+    [
+        ({}, ("holds", "The run is valid. It has no thresholds")),
+        ({"invalid": ["why"]}, ("unchecked", "This run is invalid")),
+        ({"checks": [Check("fails", "")]}, ("fails", "Thresholds: 1 of 1 failed")),
+        ({"summary": [["", "verdict"], ["a", "worse"], ["b", ""]]}, ("fails", "Compared rows: 1 of 1 worse")),
+    ],
+)
+def test_the_verdict_counts_thresholds_and_judged_rows(fields, verdict):
+    assert overview.judge_run(Result(benchmark="b", rows=[], **fields)) == verdict
+
+
+def test_a_steps_table_has_a_detail_only_if_it_has_changed():
+    summary = [
+        ["", "p99", "verdict"],
+        ["a: watch lag", "", "worse"],
+        ["a: pod ready", "", "noise"],
+        ["b: x", "1", ""],
+    ]
+    result = Result(benchmark="b", rows=[], summary=summary)
+    assert overview.build_step_table(result, "a") == [["", "verdict"], ["watch lag", "worse"]]
+    assert overview.render_markdown(result).startswith("|  | p99 | verdict |")
+
+
+def test_an_invalid_run_has_no_empty_sections_and_one_warning():
+    machine = {"busy": 0.5, "load": None}
+    result = Result(
+        benchmark="b",
+        rows=[],
+        steps={"a": "1"},
+        invalid=["why"],
+        machine=machine,
+        notes=busy.warning(machine),
+    )
+    assert list_headings(result) == ["Method", "Options, machine and versions"]
+    assert "load: None" not in page.page("w", [result])
+    assert "##" not in overview.render_markdown(result)
+
+
+@pytest.mark.parametrize(("count", "bars", "curves"), [(2, 2, 0), (5, 0, 1)])
+def test_a_few_values_are_drawn_as_bars_and_more_as_a_curve(count, bars, curves):
+    html = page.page("w", [build_result(count)])
+    assert (html.count('class="bar"'), html.count('class="line'), html.count("<li ")) == (bars, curves, 0)
+
+
+@pytest.mark.parametrize(
+    "distributions", [{"other: copy ready": {"": [1] * 10}}, {"create: copy ready": {"": [1]}}]
+)
+def test_a_step_without_times_of_its_own_has_no_chart(distributions):
+    assert "<svg" not in page.page("w", [replace(build_result(5), distributions=distributions)])
+
+
+def test_a_page_without_steps_draws_percentiles_only_as_distributions():
+    assert {"The run", "Percentiles"}.isdisjoint(list_headings(replace(build_result(5), steps={})))
+
+
+def test_the_scale_of_lines_depends_neither_on_their_sum_nor_on_other_units():
+    def read_axis(*timelines):
+        html = page.page("w", [Result(benchmark="b", rows=[], timelines=list(timelines))])
+        return re.findall('class="value".*?>(.*?)<', html.partition("</svg>")[0])
+
+    one, two = (Timeline("Memory", "MB", 1, {name: [5, 10] for name in names}) for names in ("a", "ab"))
+    assert read_axis(one) == read_axis(two, Timeline("Time", "s", 1, {"a": [1, 900]})) != []

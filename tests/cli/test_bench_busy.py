@@ -65,6 +65,9 @@ def test_without_proc_the_share_is_unknown(proc):
     meter = busy.Meter()
     proc("stat", "cpu0" + " 1" * 10)
     assert meter.share() is None
+    meter = busy.Meter()
+    proc("stat", "")
+    assert meter.share() is None
 
 
 @LINUX

@@ -17,6 +17,7 @@ import pytest
 from benchmarks import harness, versus
 from benchmarks.apiserver.servers import COMPONENTS, Kubernetes
 from benchmarks.harness import BenchmarkError, Report
+from kube.bench.harness import check_cluster_flags
 from kube.bench.http.kubeconfig import is_loopback
 from kube.bench.http.load import Sample
 from kube.bench.reporting import busy, page
@@ -371,3 +372,25 @@ def test_each_overload_run_adds_a_sample():
     arguments = "--rows small --transports embedded --scale 0.002 --runs 2"
     rows = harness.measure("apiserver/overload", arguments.split()).rows
     assert {len(row.samples) for row in rows} == {2}
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "ending"),
+    [
+        ("run", "w --nodes=-1", "a whole number of 0 or more"),
+        ("run", "w --allow=all", "scheduling, traffic"),
+        ("run", "w --runs 1 2", "unrecognized arguments: 2"),
+        ("run", "w --scheduler-config", "use kube simulate --scheduler-config."),
+        ("cluster/rollout", "--rusn", "unrecognized arguments: --rusn"),
+    ],
+)
+def test_a_usage_error_names_its_cause(name, arguments, ending, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        options(name, arguments)
+    assert capsys.readouterr().err.splitlines()[0].endswith(ending)
+
+
+@pytest.mark.parametrize(("arguments", "word"), [("--yes", "with"), ("--nodes=1 --kubeconfig=a", "without")])
+def test_the_options_of_one_kind_of_cluster_are_refused_for_the_other(arguments, word):
+    with pytest.raises(BenchmarkError, match=f"only be used {word} --kubeconfig"):
+        check_cluster_flags(options("run", f"w {arguments}"), ("nodes",))

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from kube.bench.reporting.busy import warning
 from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, Timeline
 from kube.cli.bench import compare, turns
 from kube.cli.bench.significance import Estimate, estimate_paired, estimate_unpaired
@@ -274,3 +275,15 @@ def test_the_command_of_an_earlier_release_runs_kube_bench(monkeypatch):
         SystemExit, match=r"bench --turns=10 --against \.\./before store/raft --turns 3 --clients=1$"
     ):
         runpy.run_path(str(REPOSITORY / "benchmarks/compare.py"), run_name="__main__")
+
+
+def test_turns_report_the_facts_of_each_side_and_no_difference_that_the_user_chose():
+    before = run(1, 1, 1, alternation="x", settings={"up": "a"}, distributions={"ready": {"": [1]}})
+    after = replace(before, settings={"up": "b"}, facts={"Pods": "none"}, distributions={"ready": {}})
+    compared = compare.compare(before, after)
+    assert (compared.notes, compared.facts, compared.distributions) == ([], {"Pods after": "none"}, {})
+
+
+def test_only_the_busiest_turn_keeps_its_warning():
+    runs = [run(1, machine=each, notes=warning(each)) for each in ({"busy": 0.3}, {"busy": 0.5})]
+    assert compare.merged(runs).notes == runs[1].notes

@@ -2,7 +2,9 @@
 
 import itertools
 import json
+import os
 import shlex
+import socket
 import sys
 from pathlib import Path
 
@@ -10,10 +12,12 @@ import click
 import msgspec
 import pytest
 
-from kube.bench.reporting.results import Result, Row
+from kube.bench.reporting.results import Check, Result, Row
 from kube.cli.bench import command, compare, turns
-from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, operator_arguments, saved
+from kube.cli.bench.history import check_folder, save_run
+from tests.cli.test_bench_command import EXAMPLE, LINUX, QUIET, kubeconfig_of, operator_arguments, saved
 from tests.e2e.harness import kube
+from tests.platforms import needs
 
 RESULTS = Path("benchmarks/results")
 SLOWER = [4 * each for each in QUIET]
@@ -106,10 +110,22 @@ def test_the_completed_turns_are_saved_if_a_later_one_fails():
     [
         ("store/raft --baseline old", "only be used with kube bench operator"),
         ("store/raft --fail-if-worse", "only be used with --against or --baseline"),
+        ("store/raft --turns 3", "--turns can only be used"),
+        ("store/raft --up= --up= --turns 3", "--turns can only be used"),
+        ("run w --up= --up= --baseline old", "only be used with kube bench operator"),
+        ("run w --up= --up= --against old", "two sets of --up"),
+        ("run w --kubeconfig=a --against old", "starts clusters of its own"),
+        ("run w --against old", "neither a virtual environment"),
+        ("run w --up= --up= --up=", "name two clusters"),
+        ("run w --up= --context=a --context=b", "name two clusters"),
+        ("run w --kubeconfig=a --kubeconfig=b --nodes=1", "only be used without --kubeconfig"),
+        ("operator --baseline old --against old -- new", "without --against"),
+        ("operator --baseline= -- new", "name both versions"),
         ("operator --baseline old", "name both versions"),
         ("operator --baseline 'old -- new", "No closing quotation"),
     ],
 )
+@pytest.mark.usefixtures("measured")
 def test_a_comparison_needs_two_versions(arguments, message):
     with pytest.raises(click.UsageError, match=message):
         command.main(arguments.split())
@@ -136,7 +152,9 @@ def test_the_exit_status_is_the_verdict_if_that_is_asked_for(rows, fields, statu
     files = saved("a", Row("x", "ms", QUIET), settings={"count": 1}), saved("b", *rows, **fields)
     assert exit_status("compare", *files) == 0
     assert exit_status("compare", *files, "--fail-if-worse") == status
-    assert message in capsys.readouterr().err
+    printed = capsys.readouterr().err
+    assert message in printed
+    assert ("Worse" in printed) == (status == 1)
 
 
 def test_a_request_that_a_run_did_not_make_counts_as_zero():
@@ -202,3 +220,73 @@ def test_a_result_in_the_format_of_the_first_release_can_be_compared(capsys):
     Path("a").write_text(json.dumps(first))
     assert exit_status("compare", "a", saved("b", Row("x", "ms", SLOWER)), "--fail-if-worse") == 1
     assert "+300.0 %" in capsys.readouterr().out
+
+
+def test_two_contexts_of_one_kubeconfig_alternate(measured):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        kubeconfig_of(f"http://127.0.0.1:{listener.getsockname()[1]}")
+        command.main(["run", "w", "--kubeconfig=config", "--context=x", "--context=x", "--turns=1"])
+    assert measured == [["--runs=1", "w", "--yes", "--kubeconfig=config", "--context=x"]] * 2
+    assert len(compare.read(RESULTS / "run.json").rows) == 1
+
+
+@needs.file_modes
+def test_another_checkout_is_also_compared_by_its_total_processor_time(measured):
+    Path("bin").mkdir()
+    Path("bin/python").touch(0o755)
+    command.main(["store/raft", "--against=.", "--turns=1"])
+    assert measured == [[], []]
+    assert compare.read(RESULTS / "store-raft.json").rows[1].name == "processor time of the whole run"
+
+
+@pytest.mark.parametrize("option", ["--against=a", "--turns=3", "--baseline=a"])
+def test_saved_results_cannot_alternate(option, capsys):
+    assert exit_status("compare", option) == 2
+    assert "belong to a benchmark" in capsys.readouterr().err
+
+
+def test_a_group_has_one_report(measured):
+    command.main(["store"])
+    assert len(measured) > 1
+    assert [each.name for each in RESULTS.glob("*.html")] == ["store.html"]
+    with pytest.raises(click.UsageError, match="there is no benchmark harness"):
+        command.main(["harness"])
+
+
+@pytest.mark.parametrize(
+    ("fields", "status", "suffixes"),
+    [
+        ({"checks": [Check("not checked", "a")]}, 3, ".html .json"),
+        ({"invalid": ["why"], "steps": {"a": "1"}}, 3, ".html .json .md"),
+        ({"rows": [Row("x", "ms", [1])], "summary": [["a"], ["b"]]}, 0, ".html .json .md .svg"),
+    ],
+)
+def test_the_result_decides_the_exit_status_and_the_files(fields, status, suffixes, monkeypatch, capsys):
+    monkeypatch.setattr(command, "measure", lambda *_: Result(**{"benchmark": "run", "rows": []} | fields))
+    assert exit_status("run", "w") == status
+    assert sorted(each.suffix for each in RESULTS.glob("run.*")) == suffixes.split()
+    assert "median" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("measure", "status"),
+    [(lambda *_: sys.exit(7), 7), (lambda *_: Result(benchmark="b", rows=[], invalid=["why"]), 3)],
+)
+def test_a_failed_or_invalid_turn_is_the_last(measure, status, monkeypatch, capsys):
+    monkeypatch.setattr(command, "measure", measure)
+    assert exit_status(*OPERATORS) == status
+    assert "Turn 2" not in capsys.readouterr().err
+
+
+def test_the_history_of_a_benchmark_ignores_other_files():
+    save_run(RESULTS, "a", "same")
+    (RESULTS / "history/notes.json").touch()
+    (RESULTS / "b.json").write_text("same")
+    save_run(RESULTS, "b", "new")
+    assert sorted(each.read_text() for each in RESULTS.glob("history/*-b.json")) == ["new", "same"]
+
+
+def test_a_folder_without_write_permission_is_refused(monkeypatch):
+    monkeypatch.setattr(os, "access", lambda *_: False)  # root may write anywhere
+    with pytest.raises(click.ClickException, match="not a folder that you can write to"):
+        check_folder(RESULTS)
