@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube.api.readiness import is_ready, parse_goal
+from kube.api.readiness import is_ready, iter_state_names, needs_attention, parse_goal
 from kube.apimachinery import serializer
 from kube.sdk.waits import WaitCondition
 from kube.testing import KubeServer
@@ -109,8 +109,71 @@ def test_our_own_spellings_ignore_the_status_of_an_older_generation(text):
 
 
 @pytest.mark.parametrize(
-    "text", ["", "condition=", "Ready=yes", "status.state", "jsonpath=", "jsonpath={.a[}=1"]
+    "text",
+    [
+        "",
+        "delete",
+        "condition=",
+        "Ready=yes",
+        "status.state",
+        "jsonpath=",
+        "jsonpath={.a}=",
+        "jsonpath={.a[}=1",
+    ],
 )
 def test_a_malformed_condition_is_refused(text):
-    with pytest.raises(ValueError, match=r"is written|not a JSONPath"):
+    with pytest.raises(ValueError, match=r"is written|never ready|not a JSONPath"):
         parse_goal(text)
+
+
+def with_condition(kind, name, status):
+    return obj(kind, status={"conditions": [{"type": name, "status": status}]})
+
+
+@pytest.mark.parametrize(
+    ("text", "is_met"),
+    [
+        ("create", True),
+        ("condition=data.synced=False", True),
+        ("jsonpath={.status}", True),
+        ("status.absent=1", False),
+    ],
+)
+def test_a_goal_can_ask_for_existence_or_for_a_condition_that_looks_like_a_path(text, is_met):
+    assert parse_goal(text).is_met(with_condition("Page", "data.synced", "False")) == is_met
+
+
+@pytest.mark.parametrize("path", ["status.conditions", "status.conditions[*].type"])
+def test_only_a_single_value_can_be_compared(path):
+    with pytest.raises(ValueError, match="must select one"):
+        parse_goal(f"{path}=Ready").is_met(obj("Page", status=STATUS))
+
+
+@pytest.mark.parametrize(
+    ("tree", "ready", "is_suspect"),
+    [
+        (with_condition("Page", "Ready", "True"), True, False),
+        (with_condition("Page", "Ready", "False"), False, True),
+        (with_condition("Page", "Degraded", "False"), False, False),
+        (with_condition("Job", "Complete", "True"), True, False),
+        (
+            obj("ReplicaSet", spec={"replicas": 1}, status={"replicas": 1, "availableReplicas": 1}),
+            True,
+            False,
+        ),
+        (obj("Secret", metadata={"deletionTimestamp": "now"}), True, True),
+    ],
+)
+def test_each_kind_has_its_rule_for_readiness_and_for_problems(tree, ready, is_suspect):
+    is_custom = tree["kind"] == "Page"
+    assert (is_ready(tree, is_custom=is_custom), needs_attention(tree, is_custom=is_custom)) == (
+        ready,
+        is_suspect,
+    )
+
+
+def test_a_kind_without_a_rule_has_only_its_conditions():
+    service = with_condition("Service", "Ready", "True")
+    assert list(iter_state_names(service)) == ["Ready"]
+    with pytest.raises(ValueError, match="no rule for when a Service is ready"):
+        is_ready(service)

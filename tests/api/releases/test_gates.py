@@ -6,9 +6,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kube import Cluster
 from kube.api.releases.features import FEATURE_SPECS, LATEST, list_ineffective_gates, resolve_features
+from kube.api.releases.gated_fields import FieldMatcher
+from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.errors import ApiError
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.testing.thread import cluster_in_thread
@@ -227,3 +230,9 @@ def test_gates_decide_the_debug_pages_and_unsafe_deletion(is_on: bool, tmp_path:
         assert server("POST", PODS, POD).status == 201
         unsafe = {"ignoreStoreReadErrorWithClusterBreakingPotential": True}
         assert server("DELETE", f"{PODS}/a", unsafe).status == (409 if is_on else 200)
+
+
+def test_an_update_is_searched_for_gated_fields_only_where_it_differs():
+    matcher, pod = FieldMatcher(Pod, ["core/v1.PodSpec.hostUsers"]), Pod(spec=PodSpec(host_users=False))
+    assert matcher.occur_in(pod, Pod())
+    assert not matcher.occur_in(pod, replace(pod))

@@ -5,10 +5,12 @@ import json
 import pytest
 
 from kube.apimachinery.managedfields.fieldsets import (
+    add_to_field_tree,
     decode_fields_v1,
     encode_fields_v1,
     exclude_fields,
     format_path,
+    remove_from_field_tree,
 )
 
 FIELDS = (
@@ -75,3 +77,9 @@ def test_large_sets_are_not_remembered():
     assert encode_fields_v1(large) is not encode_fields_v1(large)
     assert decode_fields_v1(bytes(encode_fields_v1(large))) == large
     assert decode_fields_v1(bytes(encode_fields_v1(large))) is not large
+
+
+def test_a_tree_that_does_not_change_is_not_copied():
+    tree = {"f:a": {"f:b": {}, "f:c": {}}}
+    assert add_to_field_tree(tree, {"f:a": {"f:b": {}}}) is tree
+    assert remove_from_field_tree(tree, {"f:a": {"f:d": {}}}) is tree

@@ -204,3 +204,11 @@ def test_entries_that_cannot_be_read(change, message):
     with pytest.raises(ManagedFieldsError) as caught:
         ManagedFieldsState([ManagedFieldsEntry(**{**good, **change})])
     assert str(caught.value) == message
+
+
+def test_a_manager_without_fields_has_no_entry():
+    fields, now = Thing().fields, time_from_unix_seconds(1)
+    entries = fields.record_changes((), {"f:a": {}}, {}, "first", now)
+    assert [each.manager for each in entries] == ["first"]
+    assert not fields.record_changes(entries, {}, {"f:a": {}}, "second", now)
+    assert not fields.update(ManagedFieldsState(), lambda _: ({}, {"apiVersion": "v1"}), "third", now).owners
