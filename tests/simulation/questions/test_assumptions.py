@@ -185,3 +185,11 @@ def test_masking_keeps_what_the_model_reads():
     masked = Masker().mask_object(custom, is_custom=True)
     assert masked["spec"].pop("password") != custom["spec"].pop("password")
     assert masked == custom
+
+
+def test_a_policy_on_replicas_is_no_doubt_if_only_the_tried_number_fits(tmp_path):
+    limit = policy(
+        matchConstraints={"resourceRules": SCALING}, validations=[{"expression": "object.spec.replicas < 5"}]
+    )
+    objects = [*BASE[:2], *deployment("web", ["a1"], 2000), *limit]
+    assert compute_headroom(simulator(tmp_path, objects), "deployment/web").outcome == "holds"

@@ -152,3 +152,11 @@ def test_how_few_nodes_suffice(objects: list[Any], outcome: str, needed: str, tm
     dump = Dumped(tmp_path, *objects)
     answer = find_fewest_nodes(dump.simulator)
     assert (answer.outcome, answer.rows[0][1:]) == (outcome, ("4", needed))
+
+
+async def test_the_masking_of_a_dump_can_be_turned_off() -> None:
+    async with Cluster(nodes=0, controllers=()) as cluster:
+        await cluster.client.create(QUOTA | {"metadata": {"name": "a", "annotations": {"token": "hunter"}}})
+        client = TypedClient(cluster.loopback.admin_transport(), resources=build_builtin_resource_table())
+        for mask in (False, True):
+            assert (b"hunter" in (await live.dump_cluster(client, mask=mask))[0]) != mask
