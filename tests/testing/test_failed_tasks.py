@@ -82,6 +82,8 @@ def fail_in_done_callback():
 BACKGROUND_WORK = {
     "logged in a thread": lambda loop: loop.run_in_executor(None, fail_in_done_callback),
     "logged in a callback": lambda loop: loop.call_soon(fail_in_done_callback),
+    "a built-in as callback": lambda loop: loop.call_soon({}.pop, "background"),
+    "a built-in as thread": lambda _: threading.Thread(target={}.pop, args=["background"]).start(),
     "gather": lambda _: asyncio.gather(fail("background")),
     "shield": lambda _: asyncio.shield(fail("background")),
     "a library's coroutine": lambda loop: loop.create_task(asyncio.to_thread({}.pop, "background")),
@@ -185,3 +187,16 @@ def test_a_library_may_log_an_exception_that_it_handles(name, call, level, caplo
 def test_a_library_that_logs_only_a_text_does_not_hide_the_exception():
     with pytest.raises(KeyError, match="background"):
         run_library("try: call()\nexcept KeyError: log.error('failed')")
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_a_containers_jobs_and_reports_without_an_error_do_not_fail_the_test():
+    async def main():
+        ThreadPoolExecutor().submit(raise_error)
+        await asyncio.gather(fail("handled"), return_exceptions=True)
+        await asyncio.sleep(1)
+
+    await Container(main)
+    for error in (None, asyncio.CancelledError()):
+        asyncio.get_running_loop().call_exception_handler({"handle": None, "exception": error})
+    assert "raised" not in get_timeline()

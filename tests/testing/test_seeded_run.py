@@ -6,6 +6,7 @@ import pytest
 
 from kube import ImageRule
 from kube.base.sources import SourceError
+from kube.simulation.network.rule_usage import RuleUsage
 from kube.testing.seeded_run import SeededRun
 from tests.cri.programs.workloads import build_pod
 
@@ -70,3 +71,10 @@ def test_a_missing_library_of_an_application_only_crashes_its_container(tmp_path
 def test_the_tests_own_timeout_is_raised_as_it_is():
     with pytest.raises(TimeoutError, match=r"^$"):
         SeededRun(0, is_verbose=False).call(lambda: asyncio.wait_for(asyncio.sleep(2), 1), {})
+
+
+def test_the_note_names_only_the_unused_rules_and_the_images_without_one():
+    usage = RuleUsage()
+    usage.rules, usage.images = [ImageRule(image=each, app="a:b") for each in ("web", "typo")], {"web", "db"}
+    (note,) = usage.describe_unused_rules()
+    assert '"typo" matched no image, and these images ran no code: db.' in note

@@ -34,8 +34,11 @@ async def test_sleeps_keep_their_exact_length_among_close_events():
 @simulation
 async def test_code_that_polls_sees_time_pass():
     sleeper = asyncio.create_task(asyncio.sleep(2))
+    polls = 0
     while not sleeper.done():
+        polls += 1
         await asyncio.sleep(0)
+    assert polls < 3100  # a thousand take no time, and each further one a millisecond
     assert 2 <= time.monotonic() < 2.01
 
 

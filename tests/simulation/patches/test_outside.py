@@ -1,14 +1,17 @@
 import asyncio
+import logging
 import multiprocessing
 import os
 import socket
 import ssl
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
 import pytest
 
+from kube.simulation import run
 from kube.simulation.loop import UnsupportedIOError
 from kube.simulation.patches.install import install_patches
 from kube.simulation.scope import use_real_functions
@@ -173,3 +176,33 @@ atexit.register(KEYS.clear)
         simulate(lambda: Container(lambda: asyncio.to_thread(exec, "import probing_library", {})))
         keys.update(sys.modules.pop("probing_library").KEYS)
     assert len(keys) == 4
+
+
+def test_another_thread_may_log_an_error_and_fail_during_a_run(caplog):
+    def work():
+        logging.getLogger("app").error("outside")
+        with pytest.raises(pytest.fail.Exception):
+            pytest.fail("outside")
+
+    async def test():
+        with use_real_functions(), ThreadPoolExecutor() as executor:
+            executor.submit(work).result()
+
+    simulate(test)
+    assert "outside" in caplog.text
+
+
+def test_ctrl_c_is_not_replaced_by_an_earlier_refusal():
+    async def test():
+        with suppress(UnsupportedIOError):
+            asyncio.get_running_loop().add_reader()
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        run(test(), patch=True)
+
+
+@pytest.mark.parametrize("name", ["kube", "absent_library", "aiohttp.web"])
+def test_a_module_that_cannot_be_fresh_is_refused(name):
+    with pytest.raises(ValueError, match=f"fresh_modules .*{name}"):
+        run(asyncio.sleep(0), patch=True, fresh_modules=[name])

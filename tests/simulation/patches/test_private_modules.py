@@ -1,4 +1,5 @@
 import asyncio
+import importlib
 import sys
 from pathlib import Path
 
@@ -7,8 +8,10 @@ import pytest
 
 from kube import ImageRule
 from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.patches.private_modules import PrivateModules
+from kube.simulation.scope import use_real_functions
 from tests.simulation.network.pods import add_pod
-from tests.simulation.patches.runs import simulate
+from tests.simulation.patches.runs import Container, simulate
 
 MAIN = """
 import os, pathlib, time
@@ -88,3 +91,49 @@ def test_a_virtual_environment_gets_a_warning(tmp_path):
     rule = write_rule(tmp_path / "red", venv=sys.prefix)
     with pytest.warns(RuntimeWarning, match="venv of red has no effect"):
         simulate(start_pod, programs=[rule], fresh_modules=["prometheus_client"])
+
+
+def test_an_application_owns_the_modules_and_plain_folders_beside_it(tmp_path, monkeypatch):
+    for name in ("app/parts", "app/aiohttp", "app/static-files", "app/spread", "site-packages/spread"):
+        (tmp_path / name).mkdir(parents=True)
+    for name in ("app/util.py", "app/LICENSE", "site-packages/shop.py", "site-packages/library.py"):
+        (tmp_path / name).touch()
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    assert PrivateModules(["shop"], tmp_path / "app", ()).packages == {"shop", "util", "parts", "spread"}
+
+
+@pytest.mark.parametrize(("is_isolated", "expected"), [(True, ["a b"]), (False, [])])
+def test_only_a_running_application_prints_whole_lines_to_its_log(tmp_path, is_isolated, expected):
+    async def main():
+        if is_isolated:
+            asyncio.get_running_loop().isolate_modules(["main"], tmp_path)
+        sys.stdout.write("a ")
+        sys.stdout.write("b\n")
+        with use_real_functions():
+            sys.stdout.write("outside\n")
+        try:
+            await asyncio.sleep(100)
+        finally:
+            sys.stdout.write("unwound\n")
+
+    async def test():
+        container = Container(main)
+        container.process.write_log = lambda text, _: lines.append(text)
+        await asyncio.sleep(1)
+        container.kill()
+
+    lines = []
+    simulate(test)
+    assert lines == expected
+
+
+def test_a_library_that_an_application_imports_first_stays_shared(tmp_path, monkeypatch):
+    async def main():
+        asyncio.get_running_loop().isolate_modules(["main"], tmp_path)
+        importlib.import_module("shared_library")
+
+    (tmp_path / "site-packages").mkdir()
+    (tmp_path / "site-packages/shared_library.py").touch()
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    simulate(lambda: Container(main))
+    assert sys.modules.pop("shared_library", None)

@@ -159,13 +159,16 @@ async def test_an_exit_with_zero_is_no_failure():
         await asyncio.sleep(5)
 
     assert await Container(main) == 0
+    assert await Container(lambda: asyncio.sleep(1)) == 0
     assert "!" not in get_timeline()
 
 
 async def test_a_container_that_is_killed_before_its_start_runs_nothing():
     container = Container(lambda: pytest.fail("it has run"))
     container.kill()
+    container.kill()
     assert await container == 137
+    assert get_timeline().strip() == "0.000s   container web was killed"
 
 
 async def test_a_killed_container_gets_no_sigterm():

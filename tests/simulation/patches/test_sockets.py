@@ -149,10 +149,11 @@ async def test_select_returns_only_the_sockets_that_are_ready():
 @simulation
 async def test_a_real_socket_keeps_its_real_calls():
     first, second = socket.socketpair()
-    with first, second, selectors.DefaultSelector() as selector:
+    with first, second, connect_pair(), selectors.DefaultSelector() as selector:
         selector.register(first, selectors.EVENT_READ)
+        start = time.monotonic()
         assert selector.select(0.002) == select.select([first], [], [], 0.002)[0] == []
-        assert time.monotonic() == 0
+        assert time.monotonic() == start
         second.send(b"x")
         assert first.recv(1) == b"x"
 
@@ -208,3 +209,32 @@ def test_a_unix_socket_reaches_the_host_with_a_warning(tmp_path, monkeypatch):
         pytest.warns(RuntimeWarning, match="real host"),
     ):
         simulate(test)
+
+
+@simulation
+async def test_a_timeout_ends_a_connect_and_a_ready_socket_needs_none():
+    with socket.create_server(("127.0.0.1", 80)), pytest.raises(TimeoutError):
+        socket.create_connection(("127.0.0.1", 80), timeout=1e-6)
+    with connect_pair() as (client, _):
+        client.setblocking(False)
+        assert client.send(b"x") == 1
+
+
+@simulation
+async def test_a_closed_socket_counts_as_readable_so_that_pools_drop_it():
+    with socket.socket() as closed:
+        pass
+    assert select.select([closed], [], [], 1)[0] == [closed]
+
+
+@simulation
+async def test_a_selector_forgets_a_socket_that_was_unregistered_during_its_wait():
+    with connect_pair() as (client, peer), selectors.DefaultSelector() as selector:
+        selector.register(client, selectors.EVENT_READ)
+        threading.Timer(1, lambda: (selector.unregister(client), peer.send(b"x"))).start()
+        assert selector.select() == []
+
+
+@needs.socket_descriptors
+def test_a_poll_object_from_a_run_works_afterwards():
+    assert simulate(lambda: asyncio.sleep(0, select.poll())).poll(0) == []

@@ -2,6 +2,7 @@ import _thread
 import asyncio
 import atexit
 import queue
+import socket
 import sqlite3
 import sys
 import threading
@@ -303,3 +304,51 @@ async def test_sqlite_rolls_back_after_an_error_and_can_be_shared_on_request():
             database.execute("INSERT INTO t VALUES (1)")
             raise KeyError
         assert database.execute("SELECT * FROM t").fetchall() == []
+
+
+@simulation
+async def test_run_in_executor_uses_the_given_executor():
+    loop = asyncio.get_running_loop()
+    await asyncio.gather(*[loop.run_in_executor(EXECUTOR, time.sleep, 10) for _ in range(2)])
+    assert time.monotonic() == 20
+
+
+@simulation
+async def test_locks_from_an_import_stay_distinct_when_they_are_held_together():
+    with LOCKS["Lock"], LOCKS["RLock"]:
+        time.sleep(1)
+        assert not LOCKS["Lock"].acquire(timeout=1)
+        assert LOCKS["RLock"].acquire(timeout=1)
+        LOCKS["RLock"].release()
+
+
+@pytest.mark.parametrize("place", ["thread", "callback"])
+def test_the_tests_own_blocked_work_unwinds_at_the_end_even_if_its_cleanup_waits(place):
+    def work():
+        try:
+            time.sleep(100)
+            steps.append("woke")
+        finally:
+            with suppress(BaseException):
+                socket.gethostbyname("localhost")
+            steps.append("unwound")
+
+    async def test():
+        threading.Thread(target=work).start() if place == "thread" else asyncio.get_running_loop().call_soon(
+            work
+        )
+        await asyncio.sleep(1)
+
+    steps = []
+    simulate(test)
+    assert steps == ["unwound"]
+
+
+@simulation
+async def test_sqlite_keeps_the_users_class_of_connection():
+    class Connection(sqlite3.Connection):
+        def execute(self, sql):
+            return super().execute(sql).fetchone()
+
+    with closing(sqlite3.connect(":memory:", factory=Connection)) as database:
+        assert database.execute("SELECT 1") == (1,)
