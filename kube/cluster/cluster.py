@@ -308,7 +308,7 @@ class Cluster:
         await steps.wait_until_done_or_blocked(machines.record_programs())
         if self._registry is not None:
             self._peers = peers.PeerMonitor(self._registry, machines, self._create_cleanup)
-        if steps.has_data and original is None:
+        if steps.has_data:
             await self._clean_up_earlier_runs(
                 registration, {each.node_name for each in (*configs, *autoscaled)}
             )

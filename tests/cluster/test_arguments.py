@@ -55,3 +55,12 @@ def test_programs_are_given_as_in_their_file() -> None:
 def test_ports_that_cannot_be_published(publish: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         Cluster(publish=publish.split())
+
+
+def test_options_for_pods_need_programs_or_a_suitable_runtime() -> None:
+    Cluster(require_programs=True, publish=["0:30080"], programs=[{"image": "shop", "command": ["shop"]}])
+    Cluster(publish=["0:30080"], runtime="process")
+    with pytest.raises(ValueError, match="unless you also pass programs"):
+        Cluster(require_programs=True)
+    with pytest.raises(ValueError, match="host images need the runtime"):
+        Cluster(host_images=["shop"], runtime="auto")

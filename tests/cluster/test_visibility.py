@@ -5,14 +5,22 @@ import os
 import subprocess
 import sys
 import time
+from types import SimpleNamespace
 
 import aiohttp
 import pytest
 
 from kube import Cluster
+from kube.apiserver.http.tls import CHECK_SECONDS
+from kube.base.concurrency.tasks import TaskOwner
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig
+from kube.cluster.config import ClusterConfig
 from kube.cluster.names import list_known_clusters
+from kube.cluster.visibility import describe_cluster, renew_kubeconfig
+from tests.clock import FakeClock
 from tests.cri.programs.workloads import build_pod
 from tests.platforms.home import set_home
+from tests.store.waiting import until
 
 
 @pytest.fixture(autouse=True)
@@ -62,6 +70,7 @@ async def test_a_name_that_is_taken_gets_a_number(caplog):
     async with Cluster(name="shop"), Cluster(name="shop"):
         assert sorted(each.name for each, _ in list_known_clusters()) == ["shop", "shop-2"]
     assert '"shop-2"' in caplog.text
+    assert caplog.text.count("another cluster has the name") == 1
 
 
 def test_a_name_cannot_lead_out_of_the_registry():
@@ -94,3 +103,42 @@ asyncio.run(main())
 """
     with subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE) as process:
         assert process.wait(60) == 0
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({}, {"store": "memory"}),
+        ({"store": "etcd://127.0.0.1:2379"}, {"store": "external"}),
+        ({"runtime": "process", "host_images": ["shop"]}, {"store": "memory", "hasHostImages": True}),
+        (
+            {"programs": [{"image": "shop", "command": ["shop"], "host_image": True}]},
+            {"store": "memory", "hasHostImages": True},
+        ),
+    ],
+)
+def test_the_facts_have_only_what_applies(settings, expected, tmp_path):
+    cluster = SimpleNamespace(
+        config=ClusterConfig(**settings),
+        url="",
+        kubernetes_version="",
+        nodes={},
+        runtime=("", ""),
+        published={},
+    )
+    facts = describe_cluster(cluster, "shop", tmp_path)
+    assert {key: facts[key] for key in facts.keys() & {"store", "hasHostImages", "published"}} == expected
+
+
+async def test_the_kubeconfig_is_written_only_with_new_credentials_of_a_serving_cluster():
+    url, clock, written = "https://cluster.invalid", FakeClock(), []
+    old, new = (build_kubeconfig("c", url, ca=b"", token=token) for token in ("old", "new"))
+    cluster = SimpleNamespace(system=SimpleNamespace(clock=clock), kubeconfig=lambda _: cluster.current)
+    async with TaskOwner("test") as tasks:
+        tasks.start(renew_kubeconfig(cluster, old, written.append), name="renew")
+        await until(clock.sleepers)
+        for state in ((url, old), (url, new), (url, new), ("", old)):
+            cluster.url, cluster.current = state
+            clock.advance(CHECK_SECONDS)
+            await until(clock.sleepers)
+    assert written == [new]

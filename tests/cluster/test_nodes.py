@@ -1,0 +1,98 @@
+"""Nodes that are added, killed, restored and taken over."""
+
+import asyncio
+
+import pytest
+
+from kube import Cluster, KubeletConfig
+from kube.api.types.apps_v1 import ReplicaSet
+from kube.cluster.node_owner import OWNER, SILENCE_SECONDS
+from kube.cluster.out_of_service import take_out_of_service
+from tests.cluster.harness import (
+    build_namespaced,
+    build_node,
+    build_running_pod,
+    create_api,
+    create_cluster,
+    on_virtual_time,
+    open_virtual_store,
+    owned_by,
+)
+
+JOINED = {"metadata": {"annotations": {OWNER: "1@elsewhere:"}}}
+
+
+@on_virtual_time
+async def test_only_a_killed_node_is_started_by_a_repair_and_an_added_one_only_until_it_is_deleted():
+    async with create_cluster(nodes=2) as cluster:
+        running = cluster.nodes["node-0"]
+        await cluster.add_node("added")
+        await cluster.client.delete("node/added")
+        await cluster.kill_node("added")
+        await cluster.kill_node("node-1", evict=True)
+        await cluster.repair_node("node-0")
+        with pytest.raises(KeyError, match="added"):
+            await cluster.repair_node("added")
+        assert cluster.nodes == {"node-0": running}
+        await cluster.repair_node("node-1")
+        assert set(cluster.nodes) == {"node-0", "node-1"}
+        assert await cluster.store.get(b"/kube-actors/", prefix=True) == {}
+
+
+@on_virtual_time
+async def test_an_eviction_waits_only_for_workloads_with_replicas():
+    owners = {
+        "bare": None,
+        "custom": owned_by("Website"),
+        "a": owned_by("ReplicaSet"),
+        "b": owned_by("ReplicaSet"),
+    }
+    pods = [build_running_pod(name, "n", owner) for name, owner in owners.items()]
+    api, client = create_api(build_node("n"), build_namespaced(ReplicaSet, "w"), *pods)
+    await take_out_of_service(client, "n")
+    assert [each.name for each in api.requests if each.verb == "get"][:3] == ["w", "n", "w"]
+    assert not (await client.list("pods")).items
+
+
+@on_virtual_time
+async def test_a_restored_node_may_be_added_once_more_and_never_fails_the_start(monkeypatch, caplog):
+    node_parts = Cluster.node_parts
+
+    def fail_for_broken(cluster, config):
+        if config.node_name == "broken":
+            raise OSError("no runtime")
+        return node_parts(cluster, config)
+
+    async with open_virtual_store() as store:
+        async with create_cluster(store=store) as cluster:
+            await cluster.add_node("added")
+            await cluster.add_node("broken")
+        monkeypatch.setattr(Cluster, "node_parts", fail_for_broken)
+        with pytest.raises(OSError, match="no runtime"):
+            await create_cluster(nodes=[KubeletConfig(node_name="broken")]).start()
+        async with asyncio.timeout(10), create_cluster(store=store) as cluster:
+            assert "the added node broken can't start" in caplog.text
+            monkeypatch.undo()
+            restored = cluster.nodes["added"]
+            await cluster.add_node("broken")
+            await cluster.add_node("added")
+            assert cluster.nodes["added"] is restored
+            with pytest.raises(ValueError, match="running already"):
+                await cluster.add_node("added")
+
+
+@on_virtual_time
+async def test_on_a_shared_store_a_node_yields_to_a_joined_one_and_is_taken_back_only_by_name():
+    async with open_virtual_store() as store:
+        async with create_cluster(store=store, nodes=4) as cluster:
+            for name in ("node-2", "node-3"):
+                await cluster.client.patch("node", name, JOINED)
+            await asyncio.sleep(1)
+            assert set(cluster.nodes) == {"node-0", "node-1"}
+        async with create_cluster(store=store, nodes=2) as cluster:
+            await cluster.add_node("node-2")
+            await asyncio.sleep(SILENCE_SECONDS + 1)
+            nodes = await cluster.client.list("nodes")
+            assert [each.metadata.name for each in nodes if each.metadata.annotations.get(OWNER)] == [
+                "node-3"
+            ]

@@ -1,0 +1,57 @@
+"""A control plane reacts to the others on its store."""
+
+import asyncio
+from functools import partial
+from types import SimpleNamespace
+
+from kube.base.clock import LoopClock
+from kube.base.concurrency.tasks import TaskOwner
+from kube.cluster.peers import PeerMonitor
+from kube.cluster.restart import RestartCleanup
+from tests.cluster.harness import (
+    EPOCH,
+    build_node,
+    create_api,
+    list_writes,
+    on_virtual_time,
+    open_virtual_store,
+)
+from tests.cluster.test_control_planes import register
+
+
+@on_virtual_time
+async def test_a_peer_is_retired_once_when_it_has_stopped_and_the_last_one_leaves_quietly():
+    api, client = create_api(build_node("node-0"), build_node("node-1"))
+    async with open_virtual_store() as store, TaskOwner("test") as tasks:
+        own, peer = await register(store, "own"), await register(store, "peer")
+        monitor = PeerMonitor(
+            own,
+            SimpleNamespace(running_names=set()),
+            partial(RestartCleanup, client, (), EPOCH, lambda: None),
+        )
+        tasks.start(monitor.run(LoopClock(EPOCH)), name="peers")
+        await asyncio.sleep(30)  # its lease expires
+        assert list_writes(api) == set()
+        await peer.mark_stopped()
+        await asyncio.sleep(5)
+        assert list_writes(api) == {"update node-1/status"}
+        await asyncio.sleep(5)
+        await monitor.leave()
+        assert api.requests == []
+
+
+@on_virtual_time
+async def test_a_node_that_is_taken_back_while_another_one_stops_keeps_running():
+    running = {"node-0", "node-1"}
+    async with open_virtual_store() as store, TaskOwner("test") as tasks:
+        own, peer = await register(store, "own", nodes=0), await register(store, "peer", nodes=2)
+        await peer.mark_node_idle("node-1")
+
+        async def remove_node(name):
+            running.remove(name)
+            await own.claim_nodes(["node-1"])
+
+        monitor = PeerMonitor(own, SimpleNamespace(running_names=running, remove_node=remove_node), None)
+        tasks.start(monitor.run(LoopClock(EPOCH)), name="peers")
+        await asyncio.sleep(5)
+    assert running == {"node-1"}

@@ -1,0 +1,82 @@
+"""How a cluster connects programs to its API, its volumes and the host."""
+
+import asyncio
+
+import pytest
+
+from kube import ApiError, Cluster, ImageRule, open_store
+from kube.client.interface import Request
+from kube.cluster.pod_backend import PodBackend
+from kube.cri.interface import RuntimeUnavailableError
+from tests.cluster.harness import create_cluster, on_virtual_time
+from tests.cri.programs.workloads import idle
+from tests.integration.shared_store.database import Database, build_database
+
+BARE = {"controllers": (), "scheduler": False, "replicas": 1}
+PROGRAMS = {"web": idle}
+LISTEN = ("127.0.0.1", 0)
+
+
+@on_virtual_time
+async def test_a_program_needs_its_token_and_a_running_cluster(tmp_path):
+    async with create_cluster(nodes=0) as cluster:
+        backend = PodBackend(cluster.loopback, tmp_path / "missing")
+        request = Request(verb="list", resource=cluster.reader.resource("pods"))
+        with pytest.raises(ApiError, match="Unauthorized"):
+            await backend.call(request, None, [])
+    with pytest.raises(ApiError, match="not running"):
+        await backend.call(request, None, [])
+
+
+@on_virtual_time
+async def test_a_private_cluster_on_virtual_time_neither_checks_nor_records_nor_serves_a_process(tmp_path):
+    rule = ImageRule(image="web", app="missing:app", directory=str(tmp_path / "missing"))
+    async with create_cluster(nodes=0, programs=[rule]) as cluster:
+        assert (cluster.url, list(await cluster.client.list("runtimeclasses"))) == ("", [])
+
+
+@pytest.mark.parametrize(
+    ("settings", "expected"),
+    [
+        ({"programs": PROGRAMS}, set()),
+        ({"listen": LISTEN, "load_balancers": True}, {"node-takeovers"}),
+        ({"programs": PROGRAMS, "listen": LISTEN}, {"node-takeovers", "program-limits"}),
+        ({"programs": PROGRAMS, "etcd_listen": LISTEN}, {"node-takeovers", "program-limits"}),
+    ],
+)
+async def test_only_a_cluster_that_other_processes_can_join_watches_for_them(settings, expected):
+    async with Cluster(**BARE, **settings) as cluster:
+        assert {
+            name for name in ("node-takeovers", "program-limits") if cluster.system.lookup(f"/{name}")
+        } == expected
+        assert bool(cluster.system.lookup("/service-routes")) == ("programs" in settings)
+
+
+async def test_a_udp_port_of_simulated_nodes_cannot_be_published():
+    with pytest.raises(RuntimeUnavailableError, match="cannot publish the UDP port 30080"):
+        async with Cluster(**BARE, programs=PROGRAMS, publish=["0:30080/udp"]):
+            pass
+
+
+@pytest.mark.parametrize(("has_store", "has_directory"), [(False, False), (True, False), (True, True)])
+def test_a_lasting_store_without_a_directory_warns_once_of_its_volumes(
+    has_store, has_directory, tmp_path, caplog
+):
+    async def run_databases():
+        database = Database()
+        async with (
+            open_store() as store,
+            Cluster(
+                store=store if has_store else None,
+                data_dir=tmp_path if has_directory else None,
+                programs=database.programs,
+                nodes=2,
+            ) as cluster,
+        ):
+            assert not list(tmp_path.glob("nodes/persistent_volumes"))
+            for name in cluster.nodes:
+                await cluster.client.apply(build_database(name, name))
+                await database.count_rows_at_next_start()
+
+    asyncio.run(run_databases())
+    assert caplog.text.count("will be lost") == (has_store and not has_directory)
