@@ -3,7 +3,7 @@ import time
 
 import pytest
 
-from kube.base.clock import LoopClock, SystemClock
+from kube.base.clock import LoopClock, SteadyWallClock, SystemClock
 from tests.clock import FakeClock
 
 
@@ -86,3 +86,12 @@ def test_setting_the_wall_clock_leaves_the_monotonic_one_alone():
 def test_time_does_not_run_backwards():
     with pytest.raises(ValueError, match="cannot be advanced"):
         FakeClock().advance(-1)
+
+
+@pytest.mark.parametrize(("step", "expected"), [(-60, 1000), (-1, 999), (60, 1060)])
+def test_the_steady_clock_hides_only_a_real_step_backwards(step, expected):
+    wall = FakeClock(1000)
+    steady = SteadyWallClock(wall)
+    assert steady.now() == 1000
+    wall.set_now(1000 + step)
+    assert steady.now() == expected

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from kube.base import durations
 from kube.base.durations import parse_positive_duration, parse_seconds
 from kube.simulation.scenario.inputs.values import to_seconds
 
@@ -59,3 +60,16 @@ def test_anything_else_is_refused_with_examples(given: object) -> None:
 def test_time_does_not_go_back(given: object) -> None:
     with pytest.raises(ValueError, match="time does not go back"):
         parse_positive_duration(given, "it", is_jump=True)
+
+
+def test_a_jump_may_be_zero_but_must_be_a_duration() -> None:
+    assert parse_positive_duration(0, "it", is_jump=True) == 0
+    with pytest.raises(ValueError, match="such as 500ms"):
+        parse_positive_duration("soon", "it", is_jump=True)
+
+
+@pytest.mark.parametrize("given", ["soon", "99999d"])
+def test_an_option_may_be_unset_but_not_invalid_or_too_long(given: str) -> None:
+    assert durations.to_seconds(None, "timeout") is None
+    with pytest.raises(ValueError, match="timeout"):
+        durations.to_seconds(given, "timeout")

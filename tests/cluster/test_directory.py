@@ -36,6 +36,9 @@ async def test_a_directory_keeps_its_identity_on_a_full_store_and_refuses_anothe
         assert await read_identity(tmp_path, store) == identity
         with pytest.raises(DataDirectoryError, match="belongs to another cluster"):
             await read_identity(tmp_path, other)
+    with pytest.raises(DataDirectoryError, match="in an external store"):
+        async with open_store(tmp_path):
+            pass
 
 
 async def test_a_move_ignores_expiring_keys_and_those_of_other_applications(tmp_path):

@@ -185,3 +185,13 @@ async def test_the_space_of_a_compaction_is_free_when_maintenance_returns(
         if not is_physical:
             await store.defragment()
         assert (await store.status()).db_size < 3 * len(BIG)
+
+
+async def test_a_stopped_member_does_not_hold_up_a_defragmentation() -> None:
+    async with open_store(replicas=3) as store:
+        for _ in range(10):
+            revision = (await store.put(b"k", BIG)).revision
+        await store.stop_member((await store.status()).leader % 3 + 1)
+        await store.compact(revision)
+        await store.defragment()
+        assert (await store.status()).db_size < 3 * len(BIG)

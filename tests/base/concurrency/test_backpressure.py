@@ -150,3 +150,17 @@ def test_a_nodes_heartbeat_passes_the_writes_that_wait(trial):
     found = trial.run(*trial.flood(1000, "nodes"), send_heartbeat())
     assert "heartbeat" in found[0]
     assert len(found) > 2
+
+
+def test_reads_and_the_first_pod_sync_pass_a_backlog_without_waiting(trial):
+    async def read_and_sync() -> None:
+        for _ in range(3):
+            await trial.backpressure.admit_request("a", "pods", "", is_write=False)
+        await trial.backpressure.admit_pod_sync("web")
+        trial.done.append("passed")
+
+    assert trial.run(trial.work_off_backlog(10), read_and_sync())[0] == ["step", "passed"]
+
+
+async def test_a_write_outside_of_a_cluster_is_only_awaited():
+    assert await PendingWrites("pods").track(asyncio.sleep(0, "written"), 1) == "written"

@@ -4,13 +4,18 @@ import asyncio
 import gc
 import weakref
 from collections.abc import Coroutine, Iterable
+from contextlib import closing
 from typing import Any
 
 import pytest
 
 from kube.base.concurrency.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
+    MAX_PAUSE_SECONDS,
+    MIN_PAUSE_ITERATIONS,
     Queue,
+    Throttle,
+    WriteCounter,
     checkpoint,
     get_checkpoint_scheduler,
     iter_batches_with_checkpoints,
@@ -127,3 +132,56 @@ def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
     references = asyncio.run(main())
     gc.collect()
     assert [each() for each in references] == [None, None]
+
+
+def test_an_idle_loop_keeps_no_scheduler():
+    async def main() -> None:
+        await checkpoint()
+        scheduler = weakref.ref(get_checkpoint_scheduler())
+        await asyncio.sleep(1)
+        assert scheduler() is None
+
+    run(main())
+
+
+def test_a_task_from_another_queue_does_not_overtake():
+    done: list[str] = []
+
+    async def work(name: str, cost: int, slices_elsewhere: int = 0) -> None:
+        for _ in range(slices_elsewhere):
+            await checkpoint(SLICE, "pods")
+        await checkpoint(cost, "requests")
+        done.append(name)
+
+    run(iterations(done, [work("a", SLICE), work("b", 1), work("c", SLICE), work("d", 1, 2)]))
+    assert done == list("abcd")
+
+
+def test_a_callback_may_use_a_slice_only_while_no_task_waits_for_it():
+    answers: list[bool] = []
+
+    def ask() -> None:
+        scheduler = get_checkpoint_scheduler()
+        answers.append(scheduler.may_continue_without_yielding(1, "writes"))
+        with closing(scheduler.wait_for_time_slice(1, "writes", Throttle(WriteCounter()))) as waiting:
+            waiting.send(None)
+            answers.append(scheduler.may_continue_without_yielding(1, "writes"))
+        answers.append(scheduler.may_continue_without_yielding(1, "writes"))
+
+    async def main() -> None:
+        asyncio.get_running_loop().call_soon(ask)
+        await asyncio.sleep(0)
+
+    run(main())
+    assert answers == [True, False, True]
+
+
+def test_a_write_that_takes_few_iterations_does_not_prolong_a_pause():
+    writes = WriteCounter(started=1)
+    throttle = Throttle(writes)
+    throttle.backlogs["pods"] = 0
+    throttle.begin_pause(0)
+    for _ in range(MIN_PAUSE_ITERATIONS):
+        throttle.count_iteration(MAX_PAUSE_SECONDS)
+        writes.finished = 1
+    assert not throttle.is_paused

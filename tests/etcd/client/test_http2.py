@@ -8,9 +8,11 @@ import h2.events
 import pytest
 from h2.settings import SettingCodes
 
+from kube.etcd.client import connection
 from kube.etcd.client.connection import STREAM_WINDOW, GrpcConnection
 from kube.etcd.client.endpoints import Endpoint
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
+from kube.etcd.http2 import frames
 from kube.etcd.http2.frames import ErrorCode
 from kube.simulation.loop import run
 
@@ -180,3 +182,87 @@ def test_a_quiet_stream_lasts_as_long_as_pings_are_answered():
             await asyncio.wait_for(peer.client.read(call), 16)
 
     run(main())
+
+
+def test_an_idle_connection_stays_open_without_pings():
+    async def main():
+        peer = Peer()
+        peer.client.cancel(peer.client.start_call(HEADERS, b""))
+        await asyncio.sleep(60)
+        assert (peer.client.accepts_calls, peer.find(h2.events.PingReceived)) == (True, [])
+
+    run(main())
+
+
+@pytest.mark.parametrize(
+    ("data", "status", "error"), [(b"", "0", "UNAVAILABLE"), (framed(b"a"), "5", "NOT_FOUND")]
+)
+async def test_a_call_needs_a_message_and_a_good_status(peer, data, status, error):
+    call = await peer.call()
+    peer.server.send_headers(1, OK)
+    peer.server.send_data(1, data)
+    peer.server.send_headers(1, [("grpc-status", status)], end_stream=True)
+    await peer.exchange()
+    with pytest.raises(GrpcError, match=error):
+        await call
+
+
+async def test_the_last_messages_of_a_stream_are_read_before_its_end(peer):
+    complete, broken = (peer.client.start_call(HEADERS, b"") for _ in range(2))
+    await peer.exchange()
+    peer.respond(1, b"a")
+    peer.server.send_headers(3, OK)
+    peer.server.send_data(3, framed(b"b"))
+    peer.server.reset_stream(3)
+    await peer.exchange()
+    assert [await peer.client.read(each) for each in (complete, complete, broken)] == [[b"a"], [], [b"b"]]
+    with pytest.raises(GrpcError, match="reset the stream"):
+        await peer.client.read(broken)
+
+
+async def test_acknowledgements_and_small_late_or_unknown_frames_get_no_reply(peer):
+    peer.client.cancel(peer.client.start_call(HEADERS, b""))
+    call = peer.client.start_call(HEADERS, b"", is_streaming=True)
+    await peer.exchange()
+    peer.events.clear()
+    for frame in (
+        frames.encode_frame(frames.DATA, 0, 1, b"late"),
+        frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, 1),
+        frames.encode_rst_stream(1, ErrorCode.CANCEL),
+        frames.encode_window_update(1, 10),
+        frames.encode_frame(0xEE, 0, 0),
+        frames.encode_frame(frames.PING, frames.ACK, 0, bytes(8)),
+        frames.encode_frame(frames.DATA, 0, 3, framed(b"a")),
+    ):
+        peer.client.data_received(frame)
+    assert await peer.client.read(call) == [b"a"]
+    await peer.exchange()
+    assert (peer.events, peer.client.accepts_calls) == ([], True)
+
+
+async def test_a_connection_takes_no_call_after_its_last_stream_whatever_the_settings_say(peer, monkeypatch):
+    monkeypatch.setattr(connection, "_MAX_STREAM_ID", 3)
+    for _ in range(2):
+        peer.client.start_call(HEADERS, b"")
+    peer.server.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: 100})
+    await peer.exchange()
+    assert not peer.client.accepts_calls
+
+
+async def test_the_frames_of_an_iteration_share_a_write_unless_the_connection_has_closed(peer):
+    await peer.exchange()
+    peer.server.update_settings({SettingCodes.HEADER_TABLE_SIZE: 0})
+    await peer.exchange()
+    writes = []
+    peer.write = writes.append
+    peer.client.start_call(HEADERS, b"sent")
+    await peer.exchange()
+    peer.client.start_call(HEADERS, b"too late")
+    peer.abort()
+    await peer.exchange()
+    assert [each[-4:] for each in writes] == [b"sent"]
+
+
+async def test_endless_headers_close_the_connection(peer):
+    peer.client.data_received(frames.encode_frame(frames.CONTINUATION, 0, 1, bytes(1 << 14)) * 65)
+    assert "the headers are too long" in peer.client.close_reason

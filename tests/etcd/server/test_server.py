@@ -11,12 +11,15 @@ from pathlib import Path
 import grpc.aio
 import pytest
 
+from kube import open_store
+from kube.base import acceptor
+from kube.base.clock import SystemClock
 from kube.etcd.http2 import frames
 from kube.etcd.http2.hpack import encode
 from kube.etcd.protobuf import messages
 from kube.etcd.server import server
 from kube.etcd.server.maintenance_service import SERVER_VERSION
-from kube.etcd.server.server import EtcdServerConfig
+from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.store.administration import Alarm, AlarmType
 from tests.etcd.server.certificates import Authority
 from tests.etcd.server.conftest import Caller, Etcdctl, Serve, Serving, Watching, etcdctl_binary
@@ -349,3 +352,24 @@ async def test_a_closed_server_leaves_nothing_behind(serve: Serve) -> None:
     host, port = serving.endpoint.split(":")
     with pytest.raises(ConnectionRefusedError):
         await asyncio.open_connection(host, int(port))
+
+
+@pytest.mark.parametrize(
+    ("host", "verify_mode", "pages_alone", "warns"),
+    [
+        ("192.0.2.1", ssl.CERT_OPTIONAL, False, True),
+        ("192.0.2.1", ssl.CERT_REQUIRED, False, False),
+        ("192.0.2.1", ssl.CERT_OPTIONAL, True, False),
+        ("127.0.0.1", ssl.CERT_OPTIONAL, False, False),
+    ],
+)
+async def test_tls_without_client_certificates_warns_if_it_exposes_the_keys(
+    host, verify_mode, pages_alone, warns, monkeypatch, caplog
+):
+    # The socket only claims the address, so that the test exposes nothing.
+    monkeypatch.setattr(acceptor._AcceptTrackingSocket, "getsockname", lambda _: (host, 2379))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.verify_mode = verify_mode
+    async with open_store() as store, EtcdServer(store, SystemClock()) as server:
+        await server.listen("127.0.0.1", 0, tls, pages_alone=pages_alone)
+    assert ("beyond loopback" in caplog.text) == warns

@@ -39,6 +39,17 @@ async def test_a_wrong_argument_is_named(store):
             await call("a")
     with pytest.raises(TypeError, match="prefix=True"):
         await store.delete(b"", prefix=b"a/")
+    with pytest.raises(TypeError, match="without range_end"):
+        await store.range(b"a", b"b", prefix=True)
+    with pytest.raises(ValueError, match="needs a name"):
+        store.lock("")
+
+
+@pytest.mark.parametrize(("is_url", "count"), [(False, 0), (False, 1.5), (True, 10)])
+async def test_only_an_embedded_store_keeps_revisions_and_at_least_one(is_url, count, tmp_path):
+    with pytest.raises(ValueError, match="keep_revisions"):
+        async with open_store(f"unix://{tmp_path}/socket" if is_url else None, keep_revisions=count):
+            pass
 
 
 async def test_a_watch_ends_with_its_block_and_can_still_be_a_task(store):

@@ -10,6 +10,8 @@ from click.testing import CliRunner
 
 from kube import DataDirectoryError, open_store
 from kube.cli.store.snapshot import snapshot
+from kube.store.wal.recovery import REBUILDING
+from kube.store.wal.segment import SYNCED
 
 DATA = {b"key-%03d" % number: b"value" for number in range(100)}
 
@@ -98,3 +100,23 @@ async def test_no_open_file_is_renamed(tmp_path, monkeypatch):
     monkeypatch.setattr(OsDisk, "create", lambda disk, name: files.setdefault(name, create(disk, name)))
     monkeypatch.setattr(OsDisk, "rename", rename_if_closed)
     assert await read(tmp_path, 1) == {}
+
+
+async def test_an_interrupted_rebuild_is_repeated_and_keeps_the_earlier_files(tmp_path):
+    await fill(tmp_path, 3)
+    for name in (REBUILDING, "0.wal.damaged-1"):
+        (tmp_path / "member-2" / name).touch()
+    assert await read(tmp_path, 3) == DATA
+    assert (tmp_path / "member-2" / f"{SYNCED}.damaged-2").exists()
+
+
+async def test_the_advice_for_a_store_without_its_log_fits_its_directory(tmp_path):
+    await read(tmp_path, 1)
+    next(tmp_path.glob("member-1/*.wal")).unlink()
+    with pytest.raises(
+        DataDirectoryError, match=r"(?s)log is missing.*No majority.*may be lost\. Nothing here can be read"
+    ):
+        await read(tmp_path, 1)
+    (tmp_path / "nodes").mkdir()
+    with pytest.raises(DataDirectoryError, match="has the files of volumes"):
+        await read(tmp_path, 1)

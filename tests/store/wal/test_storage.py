@@ -13,7 +13,7 @@ from kube.store.codec import CodecError
 from kube.store.kv import Put
 from kube.store.raft.messages import Entry, HardState, Snapshot
 from kube.store.requests import OptimisticDelete
-from kube.store.wal.storage import WalStorage
+from kube.store.wal.storage import StorageOptions, WalStorage
 from kube.store.wal.syncer import InlineIoExecutor
 from tests.store.wal.conftest import SMALL, MemoryDisk, View, create, reopen, run
 
@@ -138,3 +138,23 @@ async def test_an_interrupted_snapshot_leaves_no_file_and_does_not_disturb_other
     storage.close()
     assert [name for name in disk.files if name.endswith(".tmp")] == []
     assert reopen(disk).snapshot().index == 9
+
+
+def test_a_small_log_asks_for_no_snapshot_and_an_outdated_one_is_not_written(disk: MemoryDisk) -> None:
+    storage = create(disk, options=StorageOptions(wal=SMALL.wal))
+    wanted: list[Snapshot] = []
+    storage.set_snapshot_due_callback(wanted.append)
+    storage.reclaim_disk_space(0)
+    storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
+    run(storage.sync_to_disk(SYNCER))
+    names = disk.list()
+    run(storage.write_snapshot(Snapshot(5, 1, storage.snapshot().conf), SYNCER))
+    assert (wanted, disk.list()) == ([], names)
+
+
+def test_the_previous_snapshot_is_not_kept_if_it_needs_a_large_log(disk: MemoryDisk) -> None:
+    storage = create(disk)
+    storage.save(HardState(1, 1, 1), entries(Put(b"k", random.Random(1).randbytes(10_000))), must_sync=True)
+    run(storage.sync_to_disk(SYNCER))
+    run(storage.write_snapshot(Snapshot(1, 1, storage.snapshot().conf), SYNCER))
+    assert len([name for name in disk.files if name.endswith(".snap")]) == 1

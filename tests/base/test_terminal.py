@@ -1,0 +1,43 @@
+"""The output of other programs, on a terminal that may stall and in the report of a failed test."""
+
+import sys
+import threading
+from contextlib import closing
+from queue import SimpleQueue
+from types import SimpleNamespace
+
+from kube.base.recent_output import RecentOutput
+from kube.base.terminal import BackgroundStderr
+from tests.platforms import needs
+
+
+def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):
+    written, resumed = SimpleQueue(), threading.Event()
+    monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=written.put))
+    with closing(BackgroundStderr()) as terminal:
+        terminal.write("first")
+        terminal.submit(resumed.wait, 1 << 30)
+        terminal.write("lost")
+        resumed.set()
+        assert written.get(timeout=60) == "first"
+        assert written.get(timeout=60).startswith("1 lines were left out")
+
+
+@needs.special_files
+def test_the_buffer_of_a_real_terminal_is_bypassed(monkeypatch, tmp_path):
+    done = threading.Event()
+    with (tmp_path / "terminal").open("wb") as file, closing(BackgroundStderr()) as terminal:
+        stream = SimpleNamespace(isatty=lambda: True, fileno=file.fileno, encoding="ascii")
+        monkeypatch.setattr(sys, "stderr", stream)
+        monkeypatch.setattr(sys, "__stderr__", stream)
+        terminal.write("ä")
+        terminal.submit(done.set, 0)
+        assert done.wait(60)
+    assert (tmp_path / "terminal").read_bytes() == rb"\xe4"
+
+
+def test_only_the_containers_that_wrote_last_are_remembered():
+    output = RecentOutput()
+    for number in range(20):
+        output.add(f"c{number}", b"\x1b[H\n")
+    assert output.format().splitlines() == [rf"c{number} | \x1b[H" for number in range(8, 20)]

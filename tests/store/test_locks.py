@@ -1,0 +1,91 @@
+"""Locks and leases when keys disappear and requests fail."""
+
+import asyncio
+
+import pytest
+
+from kube.store.errors import LeaseLostError, LockLostError, NoLeaderError, RequestTimeoutError, StoppedError
+from kube.store.locks import LockWaiterQueue
+from tests.cluster.harness import on_virtual_time, open_virtual_store
+
+
+def fail_with(error, delay=0):
+    async def request(*_):
+        await asyncio.sleep(delay)
+        raise error
+
+    return request
+
+
+@on_virtual_time
+async def test_a_waiter_that_joins_again_writes_only_a_new_value_and_notices_the_loss_of_its_key():
+    async with open_virtual_store() as store:
+        queue, lease = LockWaiterQueue(store, b"job"), (await store.grant(60)).id
+        for value in (b"old", None, b"old", b"new"):
+            waiter = await queue.enqueue(lease, value)
+        assert [(each.value, each.version) for each in (await store.range(waiter.key)).kvs] == [(b"new", 2)]
+        await store.delete(waiter.key)
+        with pytest.raises(LockLostError):
+            await waiter.proclaim(b"late")
+        with pytest.raises(LockLostError):
+            await queue.wait_until_first(waiter)
+
+
+@pytest.mark.parametrize("expires", [True, False])
+@on_virtual_time
+async def test_waiting_for_a_key_that_never_expires_warns(expires, caplog):
+    async with open_virtual_store() as store:
+        await store.put(b"job/1", b"", (await store.grant(60)).id if expires else 0)
+        with pytest.raises(TimeoutError):
+            async with store.lock("job", timeout=1):
+                pass
+    assert ("never expires" in caplog.text) != expires
+
+
+@pytest.mark.parametrize(("error", "seconds"), [(StoppedError, 0), (RequestTimeoutError, 5)])
+@on_virtual_time
+async def test_an_unanswered_request_is_repeated_until_the_timeout_unless_the_store_has_stopped(
+    error, seconds
+):
+    async with open_virtual_store() as store, asyncio.timeout(60):
+        store.grant = fail_with(error)
+        began = asyncio.get_running_loop().time()
+        with pytest.raises(error):
+            async with store.lock("job", timeout=5):
+                pass
+        assert asyncio.get_running_loop().time() - began == pytest.approx(seconds, abs=0.2)
+
+
+@on_virtual_time
+async def test_a_grant_that_fails_after_a_cancellation_does_not_replace_that():
+    async with open_virtual_store() as store:
+        store.grant = fail_with(NoLeaderError, 2)
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(1), store.lease():
+                pass
+
+
+@pytest.mark.parametrize("delay", [0, 60], ids=["refused", "unanswered"])
+@on_virtual_time
+async def test_a_holder_that_cannot_renew_stops_within_nine_tenths_of_the_ttl(delay):
+    async with open_virtual_store() as store:
+        store.keep_alive = fail_with(NoLeaderError, delay)
+        with pytest.raises(LeaseLostError, match="could not be renewed"):
+            async with store.lease(10):
+                await asyncio.sleep(9.01)
+
+
+@on_virtual_time
+async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
+    async def hold(iterations):
+        async with store.lock("job") as held:
+            await asyncio.sleep(1)
+            await store.delete(held.key)
+            for _ in range(iterations):
+                await asyncio.sleep(0)
+
+    async with open_virtual_store() as store:
+        for iterations in range(12):
+            with pytest.raises(LockLostError):
+                await hold(iterations)
+    assert not caplog.text
