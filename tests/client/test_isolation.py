@@ -1,13 +1,19 @@
 """Objects are copied between a program and the cluster in its process."""
 
+import asyncio
+
 import pytest
 from memory_api import MemoryApi
 
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.isolation import CopyingTransport
+from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.cost import SLICE
+from kube.client.isolation import CopyingTransport, wait_for_time_to_convert
 from kube.sdk.client import Client
+from tests.cluster.harness import on_virtual_time
+from tests.sdk.sites import Site, SiteSpec
 
 
 @pytest.fixture
@@ -65,3 +71,24 @@ async def test_patches_and_selectors_pass(client, api):
     api.put(pod(app="web"))
     patched = await client.patch(Pod, "a", {"metadata": {"labels": {"x": "y"}}})
     assert patched.metadata.labels == {"app": "web", "x": "y"}
+
+
+@pytest.mark.parametrize(
+    ("source", "is_busy", "waits"),
+    [({}, False, False), ({}, True, True), ("", True, True), (pod(), True, True), ([], True, False)],
+)
+@on_virtual_time
+async def test_on_a_busy_loop_only_what_can_be_saved_waits_for_its_conversion(source, is_busy, waits):
+    await checkpoint(10 * SLICE if is_busy else 0, "writes")
+    iterated = asyncio.Event()
+    asyncio.get_running_loop().call_soon(iterated.set)
+    assert await wait_for_time_to_convert(source, None) is source
+    assert iterated.is_set() == waits
+
+
+@on_virtual_time
+async def test_an_instance_that_changes_while_it_waits_is_restored():
+    source = Site(metadata=ObjectMeta(name="a", labels={"app": "web"}), spec=SiteSpec(image="web"))
+    await checkpoint(10 * SLICE, "writes")
+    asyncio.get_running_loop().call_soon(source.metadata.labels.clear)
+    assert (await wait_for_time_to_convert(source, None)).metadata.labels == {"app": "web"}

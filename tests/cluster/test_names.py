@@ -4,7 +4,9 @@ import os
 from contextlib import closing
 
 import pytest
+from click.testing import CliRunner
 
+from kube.cli.main import kube
 from kube.cluster import names
 from kube.cluster.names import (
     ClusterNameError,
@@ -56,3 +58,12 @@ def test_a_process_that_is_suspended_while_it_checks_a_name_is_reported(shop, mo
         guard.lock()
         with pytest.raises(ClusterNameError, match='blocks the name "shop"'):
             list_running_clusters()
+
+
+@pytest.mark.parametrize(("argument", "code"), [("shop", 1), ("--all", 0)])
+def test_kube_down_does_not_signal_the_program_of_an_embedded_cluster(shop, argument, code):
+    shop.write_info({"name": "shop", "pid": os.getpid(), names.EMBEDDED_KEY: True})
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr(os, "kill")
+        done = CliRunner().invoke(kube, ["down", argument])
+    assert (done.exit_code, "is embedded in the process" in done.output) == (code, True)

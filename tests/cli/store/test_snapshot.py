@@ -266,3 +266,14 @@ def test_a_store_that_runs_is_saved_over_its_etcd_api(tmp_path: Path) -> None:
     )  # as of a new etcd
     assert "sent no snapshot" in refused("save", tmp_path / "again", "--endpoint", server.endpoint)
     assert not list(tmp_path.glob("again*"))
+
+
+def test_only_a_salvage_needs_a_member_with_data_and_warns_of_damage(tmp_path: Path) -> None:
+    open_store(tmp_path / "data", 1, random.Random(1)).close()
+    save = ("save", tmp_path / "backup", "--data-dir", tmp_path / "data")
+    assert "--salvage needs" in run(*save, "--salvage").output
+    assert "has no readable data" in refused(*save, "--member", 1, "--salvage")
+    done = run(*save, "--member", 1)
+    assert (done.exit_code, "damaged" in done.output) == (0, False)
+    assert run(*save).exit_code == 0
+    assert "If the member is damaged" in run(*save, "--member", 1, "--salvage").output

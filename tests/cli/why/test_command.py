@@ -166,3 +166,14 @@ async def test_a_log_that_cannot_be_read_is_noted_without_json() -> None:
         _, text = await asyncio.to_thread(ask, "web", "--name", "shop")
     assert "Note: " in text
     assert '"Status"' not in text
+
+
+def test_a_name_is_looked_up_only_without_a_kubeconfig(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    missing = str(tmp_path / "missing")
+    monkeypatch.setenv("KUBECONFIG", missing)
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    assert "no cluster named" in ask("web", "--name", "typo")[1]
+    assert "no cluster named" not in ask("web", "--name", "typo", "--kubeconfig", missing)[1]
+    assert "no cluster named" not in ask("web")[1]

@@ -1,0 +1,32 @@
+"""A component waits briefly for its Events, so that they precede its status."""
+
+import asyncio
+from contextlib import aclosing
+
+import pytest
+
+from kube.base.chance import SeededRandom
+from kube.base.clock import LoopClock
+from kube.client.errors import ConnectionFailedError
+from kube.client.event_broadcaster import EventBroadcaster
+from tests.cluster.harness import EPOCH, build_running_pod, create_api, on_virtual_time
+
+
+@on_virtual_time
+async def test_it_waits_only_for_events_that_are_on_their_way_and_may_give_up(caplog):
+    api, client = create_api()
+    pod = api.put(build_running_pod("web", "n"))
+    async with aclosing(EventBroadcaster(client, LoopClock(EPOCH), SeededRandom(1))) as broadcaster:
+        recorder = broadcaster.recorder("kubelet", "n")
+        await asyncio.wait_for(recorder.give_head_start(pod), 0.1)
+        gate = api.hold()
+        recorder.event(pod, "Normal", "Pulled", "")
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(recorder.give_head_start(pod), 0.1)
+        gate.set()
+        await broadcaster.flush()
+        api.fail("create", ConnectionFailedError("refused"), times=5)
+        recorder.event(pod, "Normal", "Started", "")
+        await asyncio.sleep(1)
+        await asyncio.wait_for(recorder.give_head_start(pod), 0.1)
+    assert not caplog.text

@@ -1,0 +1,35 @@
+"""An in-process webhook is configured while a replica serves it."""
+
+import pytest
+
+from kube.api.types.admissionregistration_v1 import ValidatingWebhookConfiguration as Configuration
+from kube.sdk.webhooks import replicas
+from tests.cluster.harness import build, create_api, list_writes
+
+
+def build_configuration(*names, host="rules.in-process.invalid"):
+    return build(
+        Configuration,
+        "rules",
+        webhooks=[{"name": each, "clientConfig": {"url": f"https://{host}/"}} for each in names],
+    )
+
+
+@pytest.mark.parametrize(
+    ("ended", "have_exited", "left"),
+    [((), False, ["b", "a"]), (["a"], False, ["b"]), (None, False, []), ((), True, [])],
+)
+async def test_a_webhook_ends_with_its_replica(ended, have_exited, left, monkeypatch):
+    monkeypatch.setattr(replicas, "has_process_exited", lambda _: have_exited)
+    _, client = create_api(build_configuration("obsolete"))
+    for name in "ab":
+        written = await replicas.add_replica(client, build_configuration(name), name)
+    assert [each.name for each in written.webhooks] == ["b", "a"]
+    await replicas.remove_replicas(client, Configuration, "rules", ended)
+    assert [each.name for found in await client.list(Configuration) for each in found.webhooks] == left
+
+
+async def test_the_configuration_of_an_external_webhook_is_not_written():
+    api, client = create_api(build_configuration("a", host="example.com"))
+    await replicas.remove_replicas(client, Configuration, "rules", None)
+    assert list_writes(api) == set()
