@@ -479,3 +479,20 @@ async def test_a_stream_whose_actors_mailbox_is_full_goes_on_without_a_gap(world
         world.clock.advance(0.1)
         await settle(10)
     assert world.heard == [(None, str(number)) for number in range(50)]
+
+
+async def test_only_a_change_that_enqueues_a_key_is_a_cause_of_the_backlog(world: World):
+    causes: set[str] = set()
+    informer = world.factory.informer(Pod)
+    informer.add_key_subscriber(
+        "labels",
+        lambda _, new: iter(new.metadata.labels),
+        world.recorder(),
+        missed=str,
+        on_synced="synced",
+        causes=causes,
+    )
+    for labels, expected in (({}, set()), ({"app": "web"}, {"pods"})):
+        world.api.put(pod("a", **labels))
+        await settle()
+        assert causes == expected

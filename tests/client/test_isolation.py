@@ -12,6 +12,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.cost import SLICE
 from kube.client.isolation import CopyingTransport, wait_for_time_to_convert
 from kube.sdk.client import Client
+from kube.sdk.sources import read_objects
 from tests.cluster.harness import on_virtual_time
 from tests.sdk.sites import Site, SiteSpec
 
@@ -92,3 +93,10 @@ async def test_an_instance_that_changes_while_it_waits_is_restored():
     await checkpoint(10 * SLICE, "writes")
     asyncio.get_running_loop().call_soon(source.metadata.labels.clear)
     assert (await wait_for_time_to_convert(source, None)).metadata.labels == {"app": "web"}
+
+
+async def test_the_metadata_of_a_manifest_may_be_typed_or_a_dict(client, api):
+    stored, header = api.put(pod()), {"apiVersion": "v1", "kind": "Pod"}
+    for metadata in (ObjectMeta(name="a"), {"name": "a"}):
+        assert await client.get(header | {"metadata": metadata}) == stored
+    assert [each.tree for each in read_objects(header)] == [header]

@@ -4,6 +4,7 @@ import asyncio
 import copy
 import pickle
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -15,6 +16,8 @@ from kube.actors import ControllerManager, Result, Watch, own_key
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.client.classes.transport import ClassTransport
+from kube.client.interface import ObjectList, Request
 from kube.testing import KubeServer, shake
 from tests.sdk.sites import OPEN_CRD, Route, Site, SiteSpec, SiteStatus, site, stored
 
@@ -377,3 +380,17 @@ def test_from_dict_names_an_unknown_field_of_a_part():
         kube.from_dict({"image": "a", "min_replicas": 1}, SiteSpec)
     with pytest.raises(kube.ApiError, match="image"):
         kube.from_dict({}, SiteSpec)
+
+
+async def test_a_long_list_is_converted_in_batches_if_the_client_has_checkpoints():
+    async def pause():
+        pauses.append(True)
+
+    pauses, listed = [], ObjectList(tuple(site(f"s{number}") for number in range(200)), "1")
+    server = SimpleNamespace(call=lambda _: asyncio.sleep(0, listed))
+    for checkpoint in (None, pause):
+        assert (
+            await ClassTransport(server, Site, {}, checkpoint).call(Request(verb="list", resource=None))
+            == listed
+        )
+    assert 1 < len(pauses) < 10

@@ -2,16 +2,20 @@
 
 import asyncio
 import logging
+import socket
 from collections import Counter
+from contextlib import suppress
 
 import aiohttp
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from kube import Cluster, Controller
+from kube.sdk.probes import serve_probes
 from kube.simulation import LoopClock, run
 from kube.testing import KubeServer
 from tests.sdk.contract.world import manifest
+from tests.sdk.sites import Site, site
 
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 
@@ -251,3 +255,48 @@ async def test_a_printed_role_says_if_it_writes_in_fewer_namespaces_than_it_read
     assert "apply only in: default." in cluster.requests.role()
     await client.create(secret("a", "kube-public"))
     assert "#" not in cluster.requests.role()
+
+
+@on_virtual_time
+async def test_a_finalizer_keeps_its_delay_only_across_its_own_status_writes(cluster, client, caplog):
+    async def write_status(obj, own):
+        calls.append("reconcile")
+        await own.patch(obj, {"status": {"replicas": 1}}, subresource="status")
+
+    async def write_label(obj, own):
+        calls.append("finalize")
+        await own.patch(obj, {"metadata": {"labels": {"a": "b"}}})
+        return 60
+
+    calls = []
+    await client.apply([Site, site()])
+    await client.patch("site/shop", {"metadata": {"finalizers": ["example.com/a"]}})
+    async with Controller(Site, write_status, finalizers={"example.com/a": write_label}).running(client):
+        await asyncio.sleep(1)
+        await client.delete("site/shop")
+        await asyncio.sleep(1)
+    assert calls == ["reconcile", "reconcile", "finalize", "finalize"]
+
+
+@on_virtual_time
+async def test_a_finalizer_that_swallows_its_cancellation_stays(cluster, client, caplog):
+    async def clean_up(*_):
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(60)
+
+    await client.delete(await client.create(secret("a", finalizers=["example.com/a"])))
+    async with Controller("secrets", do_nothing, finalizers={"example.com/a": clean_up}).running(client):
+        await asyncio.sleep(1)
+    assert (await client.get("secret/a")).metadata.finalizers == ("example.com/a",)
+
+
+async def test_probes_on_one_address_do_not_listen_on_all_of_ipv6(monkeypatch):
+    create_server = socket.create_server
+
+    def create_on_loopback(address, **options):
+        assert address[0] == "127.0.0.1"
+        return create_server(address, **options)
+
+    monkeypatch.setattr(socket, "create_server", create_on_loopback)
+    async with serve_probes(("127.0.0.1", 0), {}, bytes) as url:
+        assert url.startswith("http://127.0.0.1:")

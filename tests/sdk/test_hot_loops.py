@@ -6,6 +6,10 @@ from itertools import count
 import pytest
 
 from kube import Cluster, Controller, generation_changed
+from kube.api.types.core_v1 import Secret
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.sdk.hot_loops import HotLoopDetector
+from kube.sdk.status.history import Write
 from kube.simulation import LoopClock, run
 from tests.sdk.contract.world import manifest
 from tests.sdk.sites import Site, site
@@ -91,3 +95,18 @@ def test_following_another_writer_is_not_a_loop(caplog, seconds):
 
 def test_polling_behind_a_filter_is_not_a_loop(caplog):
     assert list_warnings(caplog, poll, filter=generation_changed) == []
+
+
+@pytest.mark.parametrize(
+    ("calls", "deleted", "warns"), [(50, "own", True), (30, "own", False), (50, "other", False)]
+)
+def test_only_a_long_series_of_own_changes_is_a_loop(calls, deleted, warns, caplog):
+    detector, old = HotLoopDetector("sites"), None
+    for number in map(str, range(calls)):
+        new = Secret(metadata=ObjectMeta(uid="a", resource_version=number, labels={"n": number}))
+        detector.start_call("key")
+        detector.end_call("key", [Write(None, new), Write(None, Secret(metadata=ObjectMeta(uid="own")))])
+        detector.record_change(["key"], old, new)
+        detector.record_change(["key"], Secret(metadata=ObjectMeta(uid=deleted)), None)
+        old = new
+    assert ("metadata.labels.n" in caplog.text, "resourceVersion" in caplog.text) == (warns, False)

@@ -1,20 +1,23 @@
 """Objects that don't fit their class can be converted, changed and deleted, and gain no made-up values."""
 
+import asyncio
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 from typing import Annotated
 
 import pytest
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, inspect
 from msgspec.structs import replace
 
 from kube import ClassMismatchError, Controller, CustomResource, ForbiddenError, InvalidError, Model
-from kube.api.types.core_v1 import PodTemplateSpec
+from kube.api.types.core_v1 import PodTemplateSpec, Taint, Toleration
+from kube.apimachinery.meta.v1 import Condition, ObjectMeta
+from kube.sdk.crd.schema import build_schema
 from kube.sdk.webhooks.conversion import convert
 from kube.sdk.webhooks.webhook import Conversion
 from tests.sdk.contract.world import manifest
-from tests.sdk.sites import OPEN_CRD, Route, Site, stored
+from tests.sdk.sites import OPEN_CRD, Route, Site, SiteStatus, stored
 from tests.sdk.test_deployed_controller import do_nothing, on_virtual_time
 from tests.sdk.test_webhooks import serving
 
@@ -126,3 +129,80 @@ async def test_the_finalizer_of_an_unfit_object_runs_and_can_write_its_status(cl
         await client.delete("site/shop")
         await client.wait_for_deletion("site/shop")
     assert seen == [(50, UNSET)]
+
+
+@on_virtual_time
+async def test_an_unfit_object_is_skipped_until_it_is_deleted(cluster, client, caplog):
+    async def record(obj, _):
+        seen.append(obj.metadata.deletion_timestamp is not None)
+
+    seen = []
+    await client.apply([OPEN_CRD, stored(replicas=50)])
+    await client.patch("site/shop", {"metadata": {"finalizers": ["example.com/a", "example.com/other"]}})
+    async with Controller(Site, record, finalizers={"example.com/a": record}).running(client):
+        await asyncio.sleep(1)
+        assert "skipping an object" in caplog.text
+        caplog.clear()
+        await client.delete("site/shop")
+        await asyncio.sleep(1)
+    assert (seen, caplog.text) == ([True], "")
+    async with Controller(Site, record).running(client):
+        await asyncio.sleep(1)
+    assert "skipping an object" in caplog.text
+
+
+@on_virtual_time
+async def test_an_unfit_object_may_disappear_between_two_reads(cluster, client, caplog):
+    await client.apply([OPEN_CRD, stored(replicas=50)])
+    cluster.faults.delay(2, verb="get", resource="sites")
+    async with Controller(Site, do_nothing, finalizers={"example.com/a": do_nothing}).running(client):
+        await asyncio.sleep(3)
+        await client.delete("site/shop")
+        await asyncio.sleep(5)
+    assert ["skipping an object" in each for each in caplog.messages] == [True]
+
+
+async def test_a_wrong_type_that_was_stored_already_does_not_fail_a_conversion():
+    assert (await to_v2(WHOLE | {"size": "large"}))["size"] == "large"
+
+
+class SiteV2(Site, version="v2", kind="Site"):
+    pass
+
+
+def copy_to_v2(obj, **changes):
+    return SiteV2(**{"metadata": obj.metadata, "spec": obj.spec, "status": obj.status} | changes)
+
+
+async def convert_site(tree, function=copy_to_v2, version="v2"):
+    return await convert(
+        Conversion((Site, SiteV2), {(Site, SiteV2): function}), tree, f"example.com/{version}"
+    )
+
+
+async def test_a_conversion_adds_neither_defaults_nor_a_default_status():
+    assert (await convert_site(stored(image="a")))["spec"] == {"image": "a"}
+    whole = stored(image="a", replicas=1, minReplicas=0)
+    assert "status" not in await convert_site(whole)
+    assert "status" in await convert_site(whole | {"status": {"replicas": 0}})
+    assert "status" in await convert_site(whole, lambda it: copy_to_v2(it, status=SiteStatus(replicas=1)))
+
+
+@pytest.mark.parametrize(
+    ("function", "version", "message"),
+    [
+        (copy_to_v2, "v3", "has no functions for example.com/v3"),
+        (lambda it: it, "v2", "has to return a SiteV2"),
+        (lambda it: copy_to_v2(it, metadata=ObjectMeta()), "v2", "has to keep the metadata"),
+    ],
+)
+async def test_a_mistake_in_a_conversion_is_named(function, version, message):
+    with pytest.raises((TypeError, ValueError), match=message):
+        await convert_site(stored(image="a"), function, version)
+
+
+@pytest.mark.parametrize(("cls", "nullable"), [(Taint, ["timeAdded"]), (Condition, []), (Toleration, [])])
+def test_only_the_optional_times_of_a_built_in_type_may_be_null(cls, nullable):
+    schema = build_schema(inspect.type_info(cls), "spec")
+    assert [name for name, each in schema["properties"].items() if each.get("nullable")] == nullable
+    assert schema.get("required") != []

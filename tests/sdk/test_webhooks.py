@@ -20,6 +20,7 @@ from kube import (
 )
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.sdk.webhooks import tls_server
 from kube.sdk.webhooks.configuration import Route
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.testing import serving_certificate
@@ -200,6 +201,7 @@ async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_
         tls = ssl.create_default_context(cadata=authority)
         async with aiohttp.ClientSession() as http, http.post(url, json=review, ssl=tls) as response:
             assert (await response.json())["response"] == {"uid": "1", "allowed": True, "warnings": ["old"]}
+            assert "Connection" not in response.headers
 
     port = free_port()
     operator = Operator(webhooks=[Webhook(ConfigMap, validate=lambda _, warnings: warnings.append("old"))])
@@ -258,3 +260,29 @@ async def test_correcting_an_unfit_object_does_not_bypass_the_comparison_with_it
         with pytest.raises(ApiError, match="the host is immutable"):
             await client.patch("site/shop", {"spec": {"image": "a", "host": "b"}})
         await client.patch("site/shop", {"spec": {"image": "a"}})
+
+
+@on_virtual_time
+async def test_only_the_rules_of_a_converted_kind_cover_its_other_versions(cluster, client, caplog):
+    await client.apply([Site, SiteV2])
+    hooks = [Webhook(Site, validate=refuse, convert=[to_v2, from_v2]), Webhook(ConfigMap, validate=refuse)]
+    async with Operator(webhooks=hooks, name="rules").running(client):
+        found = await client.get("validatingwebhookconfiguration/rules")
+    assert [each.rules[0].api_versions for each in found.webhooks] == [("v1", "v2"), ("v1",)]
+
+
+async def test_neither_an_unused_new_version_nor_an_idle_server_delays_an_operator(
+    tmp_path, monkeypatch, caplog
+):
+    monkeypatch.setattr(tls_server, "_DRAIN_SECONDS", 3600)
+    write_certificate(tmp_path)
+    operator = Operator(webhooks=[Webhook(Site, convert=[to_v2, from_v2])])
+    async with (
+        Cluster(**BARE, manifests=[Site]) as cluster,
+        operator.running(cluster.client, webhook_listen=("127.0.0.1", 0), cert_dir=tmp_path),
+    ):
+        assert [
+            "lacks example.com/v2, so clients can't use it" in each
+            for each in caplog.messages
+            if "lacks" in each
+        ] == [True]

@@ -5,6 +5,7 @@ import ssl
 import sys
 import time
 from contextlib import AsyncExitStack
+from types import SimpleNamespace
 
 import pytest
 from aiohttp import web
@@ -30,6 +31,7 @@ from kube.client.http import limiter
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection, ExecConfig, ExecEnv
+from kube.client.kubeconfig.exec_credential import Credential
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 
@@ -585,3 +587,14 @@ async def test_a_watch_does_not_take_the_connection_of_a_lease(world, monkeypatc
             "aiohttp.TCPConnector._create_connection", lambda *_: pytest.fail("a new connection")
         )
         await client.update(lease)
+
+
+async def test_a_refused_credential_is_not_sent_again(world):
+    credential = Credential("refused")
+    provider = SimpleNamespace(get_credential=lambda: asyncio.sleep(0, credential), invalidate=lambda _: None)
+    world.api.fail("list", errors.unauthorized("expired"))
+    async with Client(
+        HTTPTransport(Connection(world.server.url), credentials=provider), resources=world.api.resources
+    ) as client:
+        with pytest.raises(ApiError, match="expired"):
+            await client.list(Pod)

@@ -504,3 +504,11 @@ def test_an_authority_that_is_no_certificate_names_its_line(tmp_path: Path) -> N
     )
     with pytest.raises(KubeconfigError, match=r"config:7: .*certificate-authority-data: .*no certificate"):
         kubeconfig.load(path).checked_connection()
+
+
+def test_a_plugin_without_a_directory_is_left_to_the_search_path(tmp_path):
+    (tmp_path / "config").write_text(
+        "{users: [{name: u, user: {exec: {command: login}}}], clusters: [{name: c, cluster: {exec: {command: a/b}}}]}"
+    )
+    found = kubeconfig.load(tmp_path / "config")
+    assert [each["exec"]["command"] for each in (found.users["u"], found.clusters["c"])] == ["login", "a/b"]
