@@ -281,10 +281,8 @@ class CheckpointScheduler:
             found.is_contended = True
         flow = throttle, client
         waiting = found.waiting.get(flow) or found.waiting.setdefault(flow, OrderedDict())
-        waiter = _Waiter(max_wait)
-        if max_wait < math.inf:
-            waiter.deadline += self.stopwatch()
-            found.next_deadline = min(found.next_deadline, waiter.deadline)
+        waiter = _Waiter(self.stopwatch() + max_wait)
+        found.next_deadline = min(found.next_deadline, waiter.deadline)
         try:
             while True:
                 woken = waiting[waiter] = self._loop.create_future()
@@ -329,10 +327,9 @@ class CheckpointScheduler:
         return True
 
     def _renew_time_slices(self) -> None:
-        if self._paused:
-            for throttle in self._paused:
-                throttle.count_iteration(self.stopwatch())
-            self._paused = [throttle for throttle in self._paused if throttle.is_paused]
+        for throttle in self._paused:
+            throttle.count_iteration(self.stopwatch())
+        self._paused = [throttle for throttle in self._paused if throttle.is_paused]
         self._slices = {queue: found for queue, found in self._slices.items() if found.waiting}
         self._is_renewing = bool(self._slices or self._paused)
         if not self._is_renewing:

@@ -252,8 +252,7 @@ class GrpcConnection(asyncio.Protocol):
             self.close(
                 f"the response is not valid HTTP/2 ({error}): check the port, and whether it needs TLS"
             )
-        if self._blocked:
-            self._send_blocked_requests()
+        self._send_blocked_requests()
 
     def _handle_frames(self, data: bytes) -> bytes:
         """Returns the incomplete frame at the end."""

@@ -148,10 +148,12 @@ class Reviewer:
         return self._client.resource(route.gvr).objects.decode(serializer.encode(tree))
 
     def _decode_old(self, route: Route, tree: Tree | None) -> Any:
+        if tree is None:
+            return None
         try:
-            return None if tree is None else self._decode(route, tree)
+            return self._decode(route, tree)
         except InvalidError as error:  # a rejection would keep anyone from correcting the object
-            if tree is not None and (cls := get_user_class(route.kind)):
+            if cls := get_user_class(route.kind):
                 decoder = UncheckedDecoder()
                 with suppress(TypeError, ValueError):  # from __post_init__
                     old = decoder.decode(cls, tree)
