@@ -12,6 +12,7 @@ from kube.apimachinery.errors import already_exists, conflict, forbidden, intern
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
+from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.concurrency.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
@@ -421,3 +422,14 @@ async def test_a_controller_works_for_any_sender(system):
     source.tell("default/web")
     await settle()
     assert reconciler.calls == ["default/web"]
+
+
+async def test_the_causes_of_a_backlog_are_kept_until_the_queue_is_empty(system):
+    reconciler, backlog = Gated(), Backlog(["pods"])
+    ref = controller(system, reconciler, workers=1, backlog=backlog)
+    for key in "ab":
+        ref.tell(key)
+    for key, causes in (("a", {"pods"}), ("b", set())):
+        await settle()
+        assert backlog.causes == causes
+        reconciler.gates[key].set()

@@ -25,6 +25,7 @@ from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.keys import meta_namespace_key
 from tests.clock import FakeClock
+from tests.cluster.harness import on_virtual_time
 
 sys.path.append(str(Path(__file__).parent.parent / "client"))
 
@@ -496,3 +497,16 @@ async def test_only_a_change_that_enqueues_a_key_is_a_cause_of_the_backlog(world
         world.api.put(pod("a", **labels))
         await settle()
         assert causes == expected
+
+
+@on_virtual_time
+async def test_a_burst_of_changes_takes_few_iterations():
+    clock = FakeClock()
+    async with ActorSystem(clock=clock) as system:
+        world = World(system, clock)
+        informer = world.factory.informer(Pod)
+        await settle()
+        for number in range(200):
+            world.api.put(pod(f"p{number}"))
+        await settle(8)
+        assert len(names(informer)) == 200

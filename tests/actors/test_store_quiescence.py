@@ -134,3 +134,11 @@ def test_an_idle_store_frees_compacted_versions() -> None:
         assert serving.machine.kv.base_revision >= 150
 
     simulated(3, scenario)
+
+
+def test_a_compaction_reaches_every_member_before_the_store_rests() -> None:
+    async def scenario(_: ActorSystem, store: LocalStore) -> None:
+        await store.compact((await store.put(b"k", b"v")).revision)
+        await asyncio.wait_for(store.defragment(), CATCH_UP_SECONDS / 2)
+
+    simulated(3, scenario)

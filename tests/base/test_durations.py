@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 import pytest
+from msgspec import Struct
 
 from kube.base import durations
 from kube.base.durations import parse_positive_duration, parse_seconds
@@ -73,3 +74,11 @@ def test_an_option_may_be_unset_but_not_invalid_or_too_long(given: str) -> None:
     assert durations.to_seconds(None, "timeout") is None
     with pytest.raises(ValueError, match="timeout"):
         durations.to_seconds(given, "timeout")
+
+
+def test_an_empty_field_stays_unset() -> None:
+    class Options(Struct):
+        timeout: object
+
+    durations.convert_duration_fields(options := Options(""), "timeout")
+    assert options.timeout == ""

@@ -5,16 +5,18 @@ import asyncio
 import pytest
 from memory_api import MemoryApi
 
+from kube import InvalidError
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.cost import SLICE
+from kube.client.interface import Patch, Request
 from kube.client.isolation import CopyingTransport, wait_for_time_to_convert
 from kube.sdk.client import Client
 from kube.sdk.sources import read_objects
 from tests.cluster.harness import on_virtual_time
-from tests.sdk.sites import Site, SiteSpec
+from tests.sdk.sites import Site, SiteSpec, site
 
 
 @pytest.fixture
@@ -97,6 +99,29 @@ async def test_an_instance_that_changes_while_it_waits_is_restored():
 
 async def test_the_metadata_of_a_manifest_may_be_typed_or_a_dict(client, api):
     stored, header = api.put(pod()), {"apiVersion": "v1", "kind": "Pod"}
-    for metadata in (ObjectMeta(name="a"), {"name": "a"}):
+    for metadata in (ObjectMeta(name="a"), {"name": "a", "ignored": object()}):
         assert await client.get(header | {"metadata": metadata}) == stored
     assert [each.tree for each in read_objects(header)] == [header]
+
+
+@on_virtual_time
+async def test_a_restored_instance_is_invalid_in_the_same_way_as_any_other():
+    source = site(replicas=50, routes=[])
+    await checkpoint(10 * SLICE, "writes")
+    asyncio.get_running_loop().call_soon(source.spec.routes.append, None)
+    with pytest.raises(InvalidError, match=r"spec\.replicas"):
+        await wait_for_time_to_convert(source, None)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"verb": "get"},
+        {"verb": "patch", "body": Patch("application/merge-patch+json", b"{}")},
+        {"verb": "update", "body": pod(), "is_body_copied": True},
+    ],
+)
+async def test_a_request_that_its_program_cannot_change_is_not_copied(api, fields):
+    request = Request(resource=api.row(api.put(pod())), namespace="default", name="a", **fields)
+    await CopyingTransport(api.transport()).call(request)
+    assert api.requests[0] is request

@@ -4,10 +4,11 @@ import asyncio
 
 import pytest
 
-from kube import Cluster, KubeletConfig
+from kube import Cluster, ConfigurationError, KubeletConfig
 from kube.api.types.apps_v1 import ReplicaSet
-from kube.cluster.node_owner import OWNER, SILENCE_SECONDS
+from kube.cluster.node_owner import OWNER, SILENCE_SECONDS, describe_owner
 from kube.cluster.out_of_service import take_out_of_service
+from kube.simulation import NodeGroup
 from tests.cluster.harness import (
     build_namespaced,
     build_node,
@@ -18,15 +19,18 @@ from tests.cluster.harness import (
     open_virtual_store,
     owned_by,
 )
+from tests.platforms import needs
 
 JOINED = {"metadata": {"annotations": {OWNER: "1@elsewhere:"}}}
 
 
 @on_virtual_time
 async def test_only_a_killed_node_is_started_by_a_repair_and_an_added_one_only_until_it_is_deleted():
-    async with create_cluster(nodes=2) as cluster:
+    async with create_cluster(nodes=2, kubernetes_version="1.34") as cluster:
         running = cluster.nodes["node-0"]
         await cluster.add_node("added")
+        await cluster.kill_node("added")
+        await cluster.repair_node("added")
         await cluster.client.delete("node/added")
         await cluster.kill_node("added")
         await cluster.kill_node("node-1", evict=True)
@@ -67,6 +71,8 @@ async def test_a_restored_node_may_be_added_once_more_and_never_fails_the_start(
         async with create_cluster(store=store) as cluster:
             await cluster.add_node("added")
             await cluster.add_node("broken")
+            await cluster.kill_node("broken")
+            await cluster.client.patch("node/broken", {"status": {"conditions": None}}, subresource="status")
         monkeypatch.setattr(Cluster, "node_parts", fail_for_broken)
         with pytest.raises(OSError, match="no runtime"):
             await create_cluster(nodes=[KubeletConfig(node_name="broken")]).start()
@@ -90,9 +96,29 @@ async def test_on_a_shared_store_a_node_yields_to_a_joined_one_and_is_taken_back
             await asyncio.sleep(1)
             assert set(cluster.nodes) == {"node-0", "node-1"}
         async with create_cluster(store=store, nodes=2) as cluster:
+            await asyncio.sleep(3 * SILENCE_SECONDS)
             await cluster.add_node("node-2")
-            await asyncio.sleep(SILENCE_SECONDS + 1)
             nodes = await cluster.client.list("nodes")
             assert [each.metadata.name for each in nodes if each.metadata.annotations.get(OWNER)] == [
                 "node-3"
             ]
+
+
+@needs.proc
+async def test_a_node_that_a_joined_process_runs_cannot_be_added():
+    async with Cluster(
+        nodes=0, controllers=["nodeipam"], scheduler=False, listen=("127.0.0.1", 0)
+    ) as cluster:
+        await cluster.client.create(build_node("n", {OWNER: describe_owner(None)}))
+        with pytest.raises(ConfigurationError, match="runs in another process"):
+            await cluster.add_node("n")
+
+
+@on_virtual_time
+async def test_a_copy_does_not_start_a_node_only_because_its_name_fits_a_group():
+    groups = [NodeGroup(name="a", count=0, max=3)]
+    async with create_cluster(nodes=0, manifests=build_node("a-7")) as cluster:
+        snapshot = await cluster.snapshot()
+    async with create_cluster(snapshot=snapshot, node_groups=groups, controllers=["*"]) as copy:
+        await asyncio.sleep(1)
+        assert copy.nodes == {}

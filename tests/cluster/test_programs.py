@@ -8,12 +8,13 @@ from kube import ApiError, Cluster, ImageRule, open_store
 from kube.client.interface import Request
 from kube.cluster.pod_backend import PodBackend
 from kube.cri.interface import RuntimeUnavailableError
-from tests.cluster.harness import create_cluster, on_virtual_time
+from tests.cluster.harness import build_running_pod, create_cluster, on_virtual_time, open_virtual_store
 from tests.cri.programs.workloads import idle
 from tests.integration.shared_store.database import Database, build_database
 
 BARE = {"controllers": (), "scheduler": False, "replicas": 1}
 PROGRAMS = {"web": idle}
+RECORDED = b"/kube-actors/programs-recorded"
 LISTEN = ("127.0.0.1", 0)
 
 
@@ -50,11 +51,13 @@ async def test_only_a_cluster_that_other_processes_can_join_watches_for_them(set
             name for name in ("node-takeovers", "program-limits") if cluster.system.lookup(f"/{name}")
         } == expected
         assert bool(cluster.system.lookup("/service-routes")) == ("programs" in settings)
+        assert await cluster.store.get(RECORDED) is None
 
 
-async def test_a_udp_port_of_simulated_nodes_cannot_be_published():
-    with pytest.raises(RuntimeUnavailableError, match="cannot publish the UDP port 30080"):
-        async with Cluster(**BARE, programs=PROGRAMS, publish=["0:30080/udp"]):
+@pytest.mark.parametrize("port", ["0:30080/udp", "0:node-0:30080"])
+async def test_programs_can_publish_neither_udp_nor_the_port_of_one_node(port):
+    with pytest.raises(RuntimeUnavailableError, match=r"cannot publish .* simulated"):
+        async with Cluster(**BARE, programs=PROGRAMS, publish=[port]):
             pass
 
 
@@ -80,3 +83,23 @@ def test_a_lasting_store_without_a_directory_warns_once_of_its_volumes(
 
     asyncio.run(run_databases())
     assert caplog.text.count("will be lost") == (has_store and not has_directory)
+
+
+@on_virtual_time
+async def test_an_inferred_record_stays_deleted():
+    pod = build_running_pod("web", "elsewhere", container_id="other://program-1")
+    async with open_virtual_store() as store:
+        async with create_cluster(
+            store=store, nodes=0, controllers=["serviceaccount"], manifests=pod
+        ) as cluster:
+            await cluster.client.update_status(pod)
+        for expected in (1, 0):
+            async with create_cluster(store=store, nodes=0) as cluster:
+                assert len(await cluster.client.list("runtimeclasses")) == expected
+                await cluster.client.delete_collection("runtimeclasses")
+
+
+async def test_a_start_without_programs_leaves_their_volumes_alone(tmp_path):
+    (tmp_path / "nodes/persistent_volumes").mkdir(parents=True)
+    async with Cluster(**BARE, data_dir=tmp_path) as cluster:
+        assert cluster.system.lookup("/program-volume-reclaimer") is None

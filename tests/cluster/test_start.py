@@ -1,11 +1,11 @@
-"""The timeout of a cluster's start."""
+"""A cluster whose start has not finished."""
 
 import asyncio
 
 import pytest
 
 from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
-from tests.cluster.harness import on_virtual_time
+from tests.cluster.harness import create_cluster, on_virtual_time, open_virtual_store
 
 
 @on_virtual_time
@@ -25,3 +25,12 @@ async def test_progress_renews_the_timeout_once_a_second_until_that_has_expired(
     with pytest.raises(TimeoutError):
         await start()
     assert loop.time() - began == pytest.approx(30 + STARTUP_TIMEOUT_SECONDS, abs=0.1)
+
+
+@on_virtual_time
+async def test_a_cluster_that_has_not_started_has_no_client_but_can_be_stopped():
+    async with open_virtual_store() as store:
+        cluster = create_cluster(store=store)
+        with pytest.raises(RuntimeError, match="not running"):
+            await cluster.client.list("pods")
+        await cluster.stop()

@@ -2,12 +2,20 @@
 
 import pytest
 
+from kube import KubeletConfig
 from kube.api.types.core_v1 import PersistentVolume
 from kube.cluster.config import ClusterConfig
 from kube.cluster.volume_files import check_volume_files, record_volume_use
 from kube.cri.programs.directories import VOLUMES_DIR_NAME
 from kube.kubelet.volumes.provisioned import program_directory_name
-from tests.cluster.harness import build, build_node, build_running_pod, on_virtual_time, open_virtual_store
+from tests.cluster.harness import (
+    build,
+    build_node,
+    build_running_pod,
+    create_cluster,
+    on_virtual_time,
+    open_virtual_store,
+)
 
 ON_NODE = {
     "required": {
@@ -68,3 +76,18 @@ async def test_files_without_a_volume_are_reported_unless_a_real_node_does_that(
         assert not caplog.text
         await check_volume_files(config, store, [], [], None)
     assert ("data without a PersistentVolume" in caplog.text) == (runtime == "simulated")
+
+
+@on_virtual_time
+async def test_a_start_misses_all_volumes_only_if_no_other_control_plane_has_nodes(caplog):
+    spec = {"capacity": {"storage": "1"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/v"}}
+    volumes = [
+        build(PersistentVolume, "free", spec=spec),
+        build(PersistentVolume, "tied", spec=spec | {"nodeAffinity": ON_NODE}),
+    ]
+    nodes = [KubeletConfig(node_name="n")]
+    async with open_virtual_store() as store:
+        async with create_cluster(store=store, nodes=nodes, manifests=volumes):
+            await record_volume_use(store, program_directory_name(volumes[0]))
+        async with create_cluster(store=store, nodes=nodes), create_cluster(store=store):
+            assert caplog.text.count("are missing") == 2

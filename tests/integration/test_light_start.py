@@ -34,8 +34,10 @@ PARTS = (
         "kube.apiserver.webhook.client",
     ),
     *(
+        "kube.cluster.peers",
         "kube.controllers.cronjob",
         "kube.controllers.statefulset",
+        "kube.cri.programs.preflight",
         "kube.cri.programs.runner",
         "kube.dashboard",
         "kube.simulation",

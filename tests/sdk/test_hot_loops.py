@@ -8,9 +8,11 @@ import pytest
 from kube import Cluster, Controller, generation_changed
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.client.typed import TypedClient
 from kube.sdk.hot_loops import HotLoopDetector
-from kube.sdk.status.history import Write
+from kube.sdk.status.history import CallHistory, Write
 from kube.simulation import LoopClock, run
+from tests.client.memory_api import MemoryApi
 from tests.sdk.contract.world import manifest
 from tests.sdk.sites import Site, site
 
@@ -110,3 +112,11 @@ def test_only_a_long_series_of_own_changes_is_a_loop(calls, deleted, warns, capl
         detector.record_change(["key"], Secret(metadata=ObjectMeta(uid=deleted)), None)
         old = new
     assert ("metadata.labels.n" in caplog.text, "resourceVersion" in caplog.text) == (warns, False)
+
+
+async def test_a_read_is_not_taken_for_a_write_of_the_call():
+    history = CallHistory(MemoryApi().transport())
+    client = TypedClient(history)
+    await client.create(Secret(metadata=ObjectMeta(name="a")))
+    await client.get(Secret, "a")
+    assert [each.request.verb for each in (*history.creations, *history.writes)] == ["create"]

@@ -1,11 +1,13 @@
 """What functions get in place of the values that are missing or don't fit their class."""
 
+from contextvars import copy_context
 from typing import Annotated, Generic, TypeVar
 
 import pytest
 from msgspec import UNSET, Meta, inspect
 
 from kube import CustomResource, Model
+from kube.client.classes import codec
 from kube.client.classes.incomplete import build_placeholder, intersect
 from kube.client.classes.unchecked import UncheckedDecoder
 
@@ -72,3 +74,10 @@ def test_the_two_placeholders_have_the_right_type_and_differ_in_every_part(annot
 def test_two_conversions_keep_what_they_share_also_in_a_new_object():
     first, second = {"new": {"a": 1, "b": 0}, "items": None}, {"new": {"a": 1, "b": 9}, "items": [{}]}
     assert intersect(first, second) == {"new": {"a": 1}}
+
+
+def test_other_objects_are_decoded_as_usual_beside_an_unfit_one():
+    context = copy_context()
+    context.run(codec.FALLBACK_DECODERS.set, {"unfit": UncheckedDecoder().decode})
+    tree = {"metadata": {"uid": "other"}, "spec": {"size": None}}
+    assert context.run(codec.decode_tree, Gate, tree).spec == Spec()

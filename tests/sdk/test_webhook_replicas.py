@@ -4,7 +4,8 @@ import pytest
 
 from kube.api.types.admissionregistration_v1 import ValidatingWebhookConfiguration as Configuration
 from kube.sdk.webhooks import replicas
-from tests.cluster.harness import build, create_api, list_writes
+from tests.cluster.harness import build, create_api, create_cluster, list_writes, on_virtual_time
+from tests.sdk.test_webhooks import refuse, serving
 
 
 def build_configuration(*names, host="rules.in-process.invalid"):
@@ -33,3 +34,13 @@ async def test_the_configuration_of_an_external_webhook_is_not_written():
     api, client = create_api(build_configuration("a", host="example.com"))
     await replicas.remove_replicas(client, Configuration, "rules", None)
     assert list_writes(api) == set()
+
+
+@on_virtual_time
+async def test_a_private_cluster_needs_no_record_and_no_wait_for_its_cache():
+    async with create_cluster(nodes=0) as cluster, serving(cluster.client, validate=refuse):
+        assert [each.verb for each in cluster.requests if each.resource.startswith("validating")] == [
+            "create"
+        ]
+        (found,) = await cluster.client.list(Configuration)
+        assert not replicas.has_replica_record(found)

@@ -1,7 +1,9 @@
 """Webhooks as functions, in process and over TLS."""
 
 import asyncio
+import json
 import ssl
+from contextlib import aclosing
 
 import aiohttp
 import pytest
@@ -23,6 +25,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.sdk.webhooks import tls_server
 from kube.sdk.webhooks.configuration import Route
 from kube.sdk.webhooks.reviews import Reviewer
+from kube.sdk.webhooks.webhook import list_functions
 from kube.testing import serving_certificate
 from tests.sdk.sites import OPEN_CRD, Site, SiteSpec, site, stored
 from tests.sdk.test_controller import on_virtual_time
@@ -286,3 +289,14 @@ async def test_neither_an_unused_new_version_nor_an_idle_server_delays_an_operat
             for each in caplog.messages
             if "lacks" in each
         ] == [True]
+
+
+async def test_another_version_without_a_conversion_is_not_a_failure_of_the_function(caplog):
+    [(_, hook)] = list_functions([Webhook(Site, validate=refuse)])
+    request = {"uid": "1", "object": stored(image="a") | {"apiVersion": "example.com/v2"}}
+    review = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request}
+    async with aclosing(
+        Reviewer({"/a": Route(Site, ("example.com", "v1", "sites"), hook)}, None)
+    ) as reviewer:
+        _, body = await reviewer("/a", json.dumps(review).encode())
+    assert (json.loads(body)["response"]["allowed"], caplog.text) == (False, "")

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kube.store.apply import StateSnapshot
 from kube.store.config import StoreConfig
@@ -552,3 +553,18 @@ async def test_compacted_versions_are_freed_even_if_few_writes_follow(cluster: M
         state = replica.storage.snapshot().data
         assert isinstance(state, StateSnapshot)
         assert [kv.value for kv in (*state.kv.bases, *state.kv.changes)] == [b"249"]
+
+
+async def test_only_a_large_log_or_a_pruning_causes_an_early_snapshot(cluster) -> None:
+    running = await cluster(1)
+    store, member = running.store, running.members[1]
+    revision = (await store.put(b"k", bytes(1000))).revision
+    first = member.storage.snapshot()
+    await running.tick(3)
+    assert member.storage.snapshot() is first
+    member.config = replace(member.config, snapshot_bytes=100)
+    await store.compact(revision)
+    second = member.storage.snapshot()
+    assert second.index == member.applied_index
+    await running.tick(3)
+    assert member.storage.snapshot() is not second

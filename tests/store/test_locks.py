@@ -89,3 +89,16 @@ async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
             with pytest.raises(LockLostError):
                 await hold(iterations)
     assert not caplog.text
+
+
+@on_virtual_time
+async def test_a_program_that_cancels_all_other_tasks_can_finish_its_block():
+    async with open_virtual_store() as store:
+        before = asyncio.all_tasks()
+        async with store.lease() as lease:
+            await asyncio.sleep(1)
+            for task in asyncio.all_tasks() - before:
+                task.cancel()
+            await asyncio.sleep(1)
+            await store.put(b"k", b"", lease.id)
+        assert await store.get(b"k") is None

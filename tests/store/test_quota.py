@@ -195,3 +195,11 @@ async def test_a_stopped_member_does_not_hold_up_a_defragmentation() -> None:
         await store.compact(revision)
         await store.defragment()
         assert (await store.status()).db_size < 3 * len(BIG)
+
+
+async def test_neither_a_plain_compaction_nor_the_end_of_a_store_in_memory_waits_for_the_space() -> None:
+    async with open_store() as store:
+        store.defragment = lambda: pytest.fail("it waits")
+        await KVService(store).compact(
+            messages.CompactionRequest(revision=(await store.put(b"k", BIG)).revision)
+        )

@@ -1,8 +1,10 @@
 """What the client sends, and to which member. The members are scripted, in memory and on virtual time."""
 
 import asyncio
+import gc
 import socket
 from contextlib import aclosing, asynccontextmanager
+from weakref import WeakSet
 
 import h2.events
 import pytest
@@ -18,6 +20,7 @@ from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.store import Put, Range, Txn
 from kube.store.errors import StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END
+from kube.testing import serving_certificate
 from tests.cluster.harness import EPOCH, on_virtual_time
 from tests.etcd.client.test_http2 import OK, Peer, framed
 
@@ -68,13 +71,14 @@ class Etcd:
 
     def __init__(self):
         self.answers, self.calls, self.revision = {}, [], 1
+        self.members = WeakSet()
 
     async def resolve(self, host, port, **_):
         return [((host, port),)]
 
     async def connect(self, _protocol, host, _port, **_):
         await asyncio.sleep(3600 if host == "frozen" else 0)
-        member = Member(self, host)
+        self.members.add(member := Member(self, host))
         if host == "tls":
             member.abort()
         return member, member.client
@@ -105,13 +109,16 @@ async def test_a_member_that_has_failed_is_preferred_to_one_that_does_not_connec
         etcd.answers["a Range"] = NO_LEADER
         asyncio.get_running_loop().call_later(0.01, etcd.answers.clear)
         assert await store.get(b"k") is None
+        assert len(etcd.members) == 1
 
 
 @on_virtual_time
-async def test_a_member_that_ends_the_handshake_may_need_tls():
-    async with connect("tls") as (_, store):
+async def test_a_member_that_ends_the_handshake_may_need_tls_and_leaves_no_connections():
+    async with connect("tls") as (etcd, store):
         with pytest.raises(UnreachableError, match="If it uses TLS"):
             await store.get(b"k")
+        gc.collect()
+        assert len(etcd.members) <= 2
 
 
 async def test_an_endpoint_without_a_connection_says_why(monkeypatch, tmp_path):
@@ -235,3 +242,11 @@ async def test_a_waiter_for_a_lock_watches_only_the_key_before_its_own():
 )
 def test_a_watch_shares_only_the_streams_that_contain_all_its_keys(end, directories):
     assert [each.key for each in iter_shared_scopes(b"", Scope(b"a/b/c", end))][1:] == directories
+
+
+@on_virtual_time
+async def test_tls_needs_no_client_certificate(tmp_path):
+    (tmp_path / "ca").write_text(serving_certificate().authority)
+    async with connect("a", ca_file=str(tmp_path / "ca")) as (etcd, store):
+        await store.get(b"k")
+        assert [each.headers[b":scheme"] for each in etcd.members] == [b"https"]

@@ -152,3 +152,9 @@ async def test_locks_and_comparisons_see_the_latest_write(store):
             result = await store.txn(Txn((held.guard,)))
             assert (result.succeeded, result.responses) == (True, ())
         assert not (await store.txn(Txn((held.guard,)))).succeeded
+
+
+async def test_the_failure_of_an_embedded_store_is_raised_when_its_block_ends():
+    with pytest.raises(OSError, match="the disk is broken"):
+        async with open_store() as store:
+            store._system.on_root_failed(OSError("the disk is broken"))

@@ -13,9 +13,11 @@ from kube.store.codec import CodecError
 from kube.store.kv import Put
 from kube.store.raft.messages import Entry, HardState, Snapshot
 from kube.store.requests import OptimisticDelete
+from kube.store.wal.log import WalSettings
+from kube.store.wal.recovery import salvage_member
 from kube.store.wal.storage import StorageOptions, WalStorage
 from kube.store.wal.syncer import InlineIoExecutor
-from tests.store.wal.conftest import SMALL, MemoryDisk, View, create, reopen, run
+from tests.store.wal.conftest import IDENTITY, SMALL, MemoryDisk, View, create, reopen, run
 
 SYNCER = InlineIoExecutor()
 
@@ -158,3 +160,12 @@ def test_the_previous_snapshot_is_not_kept_if_it_needs_a_large_log(disk: MemoryD
     run(storage.sync_to_disk(SYNCER))
     run(storage.write_snapshot(Snapshot(1, 1, storage.snapshot().conf), SYNCER))
     assert len([name for name in disk.files if name.endswith(".snap")]) == 1
+
+
+def test_the_entries_after_a_lost_snapshot_are_not_salvaged(disk: MemoryDisk) -> None:
+    storage = create(disk)
+    storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
+    storage.save(HardState(1, 1, 10), entries(Put(b"k", b""), first=10), must_sync=True)
+    run(storage.sync_to_disk(SYNCER))
+    disk.remove(max(name for name in disk.files if name.endswith(".snap")))
+    assert salvage_member(WalSettings(disk, IDENTITY, random.Random(1))).last_index() == 0
