@@ -505,8 +505,9 @@ async def test_a_burst_of_changes_takes_few_iterations():
     async with ActorSystem(clock=clock) as system:
         world = World(system, clock)
         informer = world.factory.informer(Pod)
+        informer.add_handler("count", lambda _, new: world.heard.append(new))
         await settle()
-        for number in range(200):
+        for number in range(400):
             world.api.put(pod(f"p{number}"))
         await settle(8)
-        assert len(names(informer)) == 200
+        assert len(world.heard) == 400

@@ -7,12 +7,13 @@ import os
 import socket
 import ssl
 import time
+from types import SimpleNamespace
 
 import pytest
 
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.acceptor import ConnectionAcceptor, _AlertingContext
+from kube.base.acceptor import ConnectionAcceptor, _accept, _AlertingContext
 from kube.base.chance import SeededRandom
 from kube.base.process.descriptors import are_file_descriptors_scarce
 
@@ -313,3 +314,23 @@ async def test_a_burst_of_handshakes_is_spread_over_iterations_of_the_loop(monke
             while (before := len(begun)) < CLIENTS:
                 await asyncio.sleep(0)
                 assert len(begun) - before <= 8
+
+
+def test_an_accept_of_windows_that_fails_during_its_cancellation_is_still_cancelled():
+    async def main(listener):
+        loop = asyncio.get_running_loop()
+        accepting = loop.create_future()
+        loop._proactor = SimpleNamespace(accept=lambda _: accepting)
+        task = asyncio.create_task(_accept(listener))
+        await asyncio.sleep(0)
+        accepting.set_exception(ConnectionResetError())
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner,
+    ):
+        listener.setblocking(False)
+        runner.run(main(listener))

@@ -1,14 +1,16 @@
 """The output of other programs, on a terminal that may stall and in the report of a failed test."""
 
+import os
 import sys
 import threading
 from contextlib import closing
 from queue import SimpleQueue
 from types import SimpleNamespace
 
+import pytest
+
 from kube.base.recent_output import RecentOutput
 from kube.base.terminal import BackgroundStderr
-from tests.platforms import needs
 
 
 def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):
@@ -23,11 +25,12 @@ def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):
         assert written.get(timeout=60).startswith("1 lines were left out")
 
 
-@needs.special_files
-def test_the_buffer_of_a_real_terminal_is_bypassed(monkeypatch, tmp_path):
+@pytest.mark.parametrize(("system", "is_terminal"), [("posix", True), ("nt", False)])
+def test_the_buffer_is_bypassed_except_on_a_console_of_windows(system, is_terminal, monkeypatch, tmp_path):
+    monkeypatch.setattr("kube.base.terminal.os", SimpleNamespace(name=system, write=os.write))
     done = threading.Event()
     with (tmp_path / "terminal").open("wb") as file, closing(BackgroundStderr()) as terminal:
-        stream = SimpleNamespace(isatty=lambda: True, fileno=file.fileno, encoding="ascii")
+        stream = SimpleNamespace(isatty=lambda: is_terminal, fileno=file.fileno, encoding="ascii")
         monkeypatch.setattr(sys, "stderr", stream)
         monkeypatch.setattr(sys, "__stderr__", stream)
         terminal.write("ä")

@@ -2,6 +2,7 @@
 
 import os
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -53,7 +54,7 @@ def test_an_entry_without_facts_is_not_listed(shop):
 
 def test_a_process_that_is_suspended_while_it_checks_a_name_is_reported(shop, monkeypatch):
     monkeypatch.setattr(names, "GUARD_LOCK_TIMEOUT_SECONDS", 1)
-    monkeypatch.setattr(names.time, "sleep", lambda _: None)
+    monkeypatch.setattr(names, "time", SimpleNamespace(sleep=lambda _: None))
     with closing(OsDisk(shop.directory / "guard")) as guard:
         guard.lock()
         with pytest.raises(ClusterNameError, match='blocks the name "shop"'):

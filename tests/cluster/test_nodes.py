@@ -117,8 +117,8 @@ async def test_a_node_that_a_joined_process_runs_cannot_be_added():
 @on_virtual_time
 async def test_a_copy_does_not_start_a_node_only_because_its_name_fits_a_group():
     groups = [NodeGroup(name="a", count=0, max=3)]
-    async with create_cluster(nodes=0, manifests=build_node("a-7")) as cluster:
+    async with create_cluster(manifests=build_node("a-7")) as cluster:
         snapshot = await cluster.snapshot()
     async with create_cluster(snapshot=snapshot, node_groups=groups, controllers=["*"]) as copy:
         await asyncio.sleep(1)
-        assert copy.nodes == {}
+        assert set(copy.nodes) == {"node-0"}

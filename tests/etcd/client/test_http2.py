@@ -224,20 +224,22 @@ async def test_acknowledgements_and_small_late_or_unknown_frames_get_no_reply(pe
     peer.client.cancel(peer.client.start_call(HEADERS, b""))
     call = peer.client.start_call(HEADERS, b"", is_streaming=True)
     await peer.exchange()
-    peer.events.clear()
+    writes = []
+    peer.write = writes.append
     for frame in (
         frames.encode_frame(frames.DATA, 0, 1, b"late"),
         frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, 1),
         frames.encode_rst_stream(1, ErrorCode.CANCEL),
         frames.encode_window_update(1, 10),
         frames.encode_frame(0xEE, 0, 0),
+        frames.encode_frame(frames.SETTINGS, frames.ACK, 0),
         frames.encode_frame(frames.PING, frames.ACK, 0, bytes(8)),
         frames.encode_frame(frames.DATA, 0, 3, framed(b"a")),
     ):
         peer.client.data_received(frame)
     assert await peer.client.read(call) == [b"a"]
     await peer.exchange()
-    assert (peer.events, peer.client.accepts_calls) == ([], True)
+    assert (writes, peer.client.accepts_calls) == ([], True)
 
 
 async def test_a_connection_takes_no_call_after_its_last_stream_whatever_the_settings_say(peer, monkeypatch):
