@@ -1,11 +1,14 @@
 """Bootstrap tokens end at their time, and until then sign the public description of the cluster."""
 
+import pytest
 from running import held
+from stepping import Stepper
 
 from kube.api.helpers.bootstrap_tokens import TYPE
 from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.bootstrap_tokens import compute_detached_jws
+from tests.variants import vary
 
 
 def token(token_id, **data):
@@ -49,3 +52,28 @@ async def test_only_valid_tokens_sign_and_expired_ones_go(cluster):
     await cluster.until(is_signed)
     await cluster.until(is_clean)
     assert await held(cluster, Secret, "bootstrap-token-bbbbbb", "kube-system")() is not None
+
+
+INFO = ConfigMap(metadata=ObjectMeta(name="cluster-info", namespace="kube-public"), data={"kubeconfig": "a"})
+
+
+@pytest.mark.parametrize(
+    "cached",
+    [
+        [token("aaaaaa")],
+        [vary(INFO, data={}), token("aaaaaa")],
+        [INFO, vary(token("aaaaaa"), type="Opaque")],
+        [INFO, token("short")],
+        [INFO, token("aaaaaa", **{"token-id": "bbbbbb"})],
+        [INFO, token("aaaaaa", **{"token-secret": ""})],
+        [INFO, token("aaaaaa", expiration="2001-01-01T00:00:00Z")],
+    ],
+)
+async def test_nothing_is_signed_without_a_kubeconfig_and_a_valid_token(cached):
+    assert await Stepper("bootstrapsigner", *cached).reconcile("kube-public/cluster-info") == ""
+
+
+def test_no_other_config_map_is_signed():
+    assert (
+        Stepper("bootstrapsigner", token("aaaaaa")).put(vary(INFO, metadata={"namespace": "default"})) == []
+    )

@@ -4,10 +4,12 @@ from functools import partial
 
 from msgspec.structs import replace
 from running import held, start
+from stepping import Stepper
 
 from kube.api.types.rbac_v1 import AggregationRule, ClusterRole, PolicyRule
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.controllers.clusterrole_aggregation import ClusterRoleAggregationController, aggregate_rules
+from tests.variants import vary
 
 VIEW = {"to-view": "true"}
 
@@ -46,3 +48,18 @@ async def test_a_role_follows_what_it_gathers(cluster):
     await cluster.until(partial(has, "gadgets"))
     await cluster.client.delete(ClusterRole, "widgets")
     await cluster.until(has)
+
+
+def test_a_role_that_selects_itself_does_not_keep_its_old_rules():
+    view = role("view", "secrets", labels=VIEW, a=VIEW)
+    assert aggregate_rules(view, [view]) == ()
+
+
+async def test_a_role_is_written_only_if_its_sources_change():
+    source = role("source", "pods", labels=VIEW)
+    stepper = Stepper("clusterrole-aggregation", role("view", "pods", a=VIEW))
+    assert stepper.put(source) == ["view"]
+    assert stepper.put(vary(source, metadata={"annotations": {"a": "b"}})) == []
+    assert [await stepper.reconcile(name) for name in ("view", "source")] == ["", ""]
+    assert stepper.put(role("source", "pods")) == ["view"]
+    assert await stepper.reconcile("view") == "update clusterroles/view"

@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from running import gone, start
 from services import HTTP, pod, service, terminating
+from stepping import FAILURE, NAMESPACE_TERMINATING, Stepper
 
 from kube.api.types.core_v1 import (
     EndpointAddress,
@@ -27,9 +28,11 @@ from kube.controllers.endpoints import (
     TRIGGER_TIME,
     EndpointController,
     build_desired_endpoints,
+    build_endpoints_labels,
     build_subsets,
     truncate_subsets,
 )
+from tests.variants import vary
 
 METRICS = ServicePort(name="metrics", port=9, target_port=9, protocol="TCP")
 
@@ -169,3 +172,47 @@ async def test_what_a_service_has_left_behind_goes(cluster):
     await start(cluster, endpoint=EndpointController)
     await cluster.until(gone(cluster, Endpoints, "left"))
     assert [each.metadata.name for each in (await cluster.client.list(Endpoints)).items] == ["theirs"]
+
+
+CURRENT = build_desired_endpoints(service(), [], None, "")
+
+
+@pytest.mark.parametrize(
+    ("cached", "error", "actions"),
+    [
+        ([service(), CURRENT], None, ""),
+        (
+            [service(), vary(CURRENT, metadata={"annotations": {OVER_CAPACITY: "truncated"}})],
+            None,
+            "update endpoints/web",
+        ),
+        ([service(selector={})], None, ""),
+        ([terminating(service())], None, ""),
+        ([service()], NAMESPACE_TERMINATING, "create endpoints"),
+        ([service()], FAILURE, "create endpoints, FailedToCreateEndpoint, retry"),
+    ],
+)
+async def test_only_missing_or_stale_endpoints_are_written(cached, error, actions):
+    stepper = Stepper("endpoint", *cached, responses={"create endpoints": error})
+    assert await stepper.reconcile("default/web") == actions
+
+
+@pytest.mark.parametrize("name", ["endpoint", "endpointslice"])
+async def test_only_the_writes_of_others_cause_another_sync_after_a_pause(name):
+    stepper = Stepper(name, service())
+    await stepper.reconcile("default/web")
+    assert stepper.put(stepper.written) == []
+    assert stepper.put(vary(stepper.written, metadata={"resource_version": "7"})) == ["default/web"]
+    assert stepper.remove(stepper.written) == ["default/web"]
+    assert await stepper.reconcile("default/web") == "requeue 0.05"
+
+
+@pytest.mark.parametrize(
+    ("most", "sizes", "is_truncated"), [(2, (2, 0), True), (4, (3, 1), True), (5, (3, 2), False)]
+)
+def test_addresses_that_are_not_ready_are_dropped_first(most, sizes, is_truncated):
+    assert truncate_subsets((subset(3, 2),), most) == ((subset(*sizes),), is_truncated)
+
+
+def test_a_service_without_a_cluster_ip_is_labelled_headless():
+    assert HEADLESS in build_endpoints_labels(service(cluster_ip=""))

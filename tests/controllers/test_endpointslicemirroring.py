@@ -1,7 +1,10 @@
 """Endpoints that a user writes appear as EndpointSlices."""
 
+import pytest
 from msgspec.structs import replace
 from objects import meta
+from services import service, terminating
+from stepping import Stepper
 
 from kube.api.types.core_v1 import (
     EndpointAddress,
@@ -13,7 +16,8 @@ from kube.api.types.core_v1 import (
     ServiceSpec,
 )
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.controllers.endpointslicemirroring import MAX_ADDRESSES, mirror_subsets
+from kube.controllers.endpointslicemirroring import LAST_APPLIED, MAX_ADDRESSES, SKIP_MIRROR, mirror_subsets
+from tests.variants import vary
 
 
 def subset(*ips, port=80, ill=()):
@@ -85,3 +89,32 @@ async def test_endpoints_are_mirrored_as_long_as_the_service_has_no_selector(clu
     await become()
     removed = b"endpoint_slice_mirroring_controller_endpoints_removed_per_sync_sum 0.0"
     assert removed in cluster.system.metrics.render(), "endpoints with other ports are new ones"
+
+
+MANUAL = service(selector={})
+ENDPOINTS = Endpoints(metadata=meta(), subsets=(subset("10.0.0.1"),))
+CREATE, UPDATE, DELETE = "create endpointslices", "update endpointslices/web-1", "delete endpointslices/web-1"
+
+
+@pytest.mark.parametrize(
+    ("changed", "actions"),
+    [
+        (vary(ENDPOINTS, metadata={"annotations": {LAST_APPLIED: "{}"}}), ""),
+        (vary(ENDPOINTS, metadata={"labels": {SKIP_MIRROR: "true"}}), DELETE),
+        (vary(ENDPOINTS, subsets=(subset("10.0.0.2"),)), UPDATE),
+        (vary(ENDPOINTS, subsets=(subset("10.0.0.1", port=81),)), UPDATE),
+        (vary(ENDPOINTS, subsets=(subset("10.0.0.1", "bad"),)), "InvalidIPAddress"),
+        (vary(ENDPOINTS, subsets=(subset("fd00::1"),)), f"{CREATE}, {DELETE}"),
+        (vary(terminating(ENDPOINTS), subsets=(subset("fd00::1"),)), DELETE),
+    ],
+)
+async def test_a_change_of_the_endpoints_causes_only_the_necessary_writes(changed, actions):
+    stepper = Stepper("endpointslicemirroring", MANUAL, ENDPOINTS)
+    assert await stepper.reconcile("default/web") == CREATE
+    stepper.put(stepper.written)
+    stepper.put(changed)
+    assert await stepper.reconcile("default/web") == actions
+
+
+async def test_endpoints_without_a_service_are_not_mirrored():
+    assert await Stepper("endpointslicemirroring", ENDPOINTS).reconcile("default/web") == ""

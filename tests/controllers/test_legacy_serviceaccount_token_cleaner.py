@@ -4,6 +4,8 @@ import pytest
 from msgspec.structs import replace
 from objects import meta
 from running import held
+from services import terminating
+from stepping import Stepper
 
 from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, TRACKING_CONFIG_MAP_NAME
 from kube.api.types.core_v1 import (
@@ -77,3 +79,21 @@ async def test_an_unused_token_goes_after_two_years(cluster):
         return INVALID_SINCE in (await find()).metadata.labels
 
     await cluster.until(is_marked)
+
+
+@pytest.mark.parametrize(
+    ("token", "since", "actions"),
+    [
+        (secret(), "2020-01-01", "patch secrets/t"),
+        (secret(invalid="2021-01-01"), "2020-01-01", "delete secrets/t"),
+        (secret(used="2023-11-01"), "2020-01-01", ""),
+        (secret(created=None), "2020-01-01", ""),
+        (terminating(secret()), "2020-01-01", ""),
+        (secret(), "2023-01-01", ""),
+        (secret(), "no day", ""),
+    ],
+)
+async def test_a_token_is_touched_only_after_a_year_of_tracked_disuse(token, since, actions):
+    responses = {f"get configmaps/{TRACKING_CONFIG_MAP_NAME}": ConfigMap(data={"since": since})}
+    stepper = Stepper("legacy-serviceaccount-token-cleaner", token, ACCOUNT, responses=responses)
+    assert await stepper.reconcile("t", without=("get", "requeue")) == actions

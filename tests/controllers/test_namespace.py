@@ -6,6 +6,8 @@ import logging
 import pytest
 from msgspec.structs import replace
 from running import gone, held, namespace, start
+from services import terminating
+from stepping import FAILURE, Stepper
 
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
@@ -14,6 +16,8 @@ from kube.api.types.core_v1 import (
     Container,
     Namespace,
     NamespaceCondition,
+    NamespaceSpec,
+    Node,
     Pod,
     PodSpec,
     PodStatus,
@@ -32,6 +36,7 @@ from kube.controllers.namespace import (
     summarize_remaining_objects,
     update_deletion_conditions,
 )
+from tests.variants import vary
 
 TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")
@@ -278,3 +283,52 @@ async def test_a_refused_finalization_is_left_to_the_queue(cluster):
     await cluster.client.delete(Namespace, "doomed")
     await cluster.until(gone(cluster, Namespace, "doomed", None), "the end of the namespace")
     assert max(attempts_of_reconciles) == 1
+
+
+ACTIVE = Namespace(
+    metadata=ObjectMeta(name="doomed"), spec=NamespaceSpec(finalizers=("kubernetes", "a.io/b"))
+)
+DOOMED = terminating(ACTIVE)
+EMPTIED = vary(DOOMED, status={"conditions": update_deletion_conditions((), NO_REMAINING_CONTENT, 0)})
+GET, REPORT, FINALIZE = (
+    "get namespaces/doomed",
+    "update namespaces/doomed/status",
+    "update namespaces/doomed/finalize",
+)
+
+
+@pytest.mark.parametrize(
+    ("cached", "responses", "actions"),
+    [
+        ([ACTIVE, pod()], {}, ""),
+        ([DOOMED, pod()], {GET: ACTIVE}, GET),
+        ([vary(DOOMED, spec={"finalizers": ("a.io/b",)}), pod()], {}, GET),
+        ([DOOMED, Node(metadata=ObjectMeta(name="node"))], {}, f"{GET}, {REPORT}, {FINALIZE}"),
+        ([EMPTIED], {}, f"{GET}, {FINALIZE}"),
+        ([DOOMED], {"list secrets": FAILURE}, f"{GET}, {REPORT}, retry"),
+        ([DOOMED, pod()], {}, f"{GET}, deletecollection pods Background, {REPORT}, requeue 0.25"),
+        (
+            [DOOMED],
+            {"list apiservices": [APIService(spec=APIServiceSpec(service=ServiceReference()))]},
+            f"{GET}, {REPORT}, requeue 0.25",
+        ),
+    ],
+)
+async def test_only_a_terminating_namespace_is_emptied_and_only_an_empty_one_finalized(
+    cached, responses, actions
+):
+    stepper = Stepper(NamespaceController, *cached, responses=responses)
+    assert await stepper.reconcile("doomed", without="list") == actions
+
+
+async def test_only_the_deletion_of_an_awaited_pod_enqueues_its_namespace():
+    other = vary(pod(), metadata={"namespace": "other"})
+    stepper = Stepper(NamespaceController, DOOMED, pod(), other)
+    await stepper.reconcile("doomed")
+    assert stepper.put(terminating(pod())) == stepper.remove(other) == []
+    assert stepper.remove(pod()) == ["doomed"]
+
+
+@pytest.mark.parametrize(("left", "estimate"), [(pod(), 30), (pod(finalizers=("a.io/b",)), 0)])
+def test_an_object_with_time_or_finalizers_left_is_not_overdue(left, estimate):
+    assert summarize_remaining_objects(PODS, "doomed", [left], estimate).overdue == ()

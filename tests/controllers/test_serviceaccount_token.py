@@ -2,11 +2,16 @@
 
 from functools import partial
 
+import pytest
+from objects import meta
 from running import start
+from stepping import NOT_FOUND, Stepper
 
+from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, TYPE
 from kube.api.types.core_v1 import ObjectReference, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.serviceaccount_token import ServiceAccountTokenController, TokenSource
+from kube.controllers.serviceaccount_token import ACCOUNT_UID, ServiceAccountTokenController, TokenSource
+from tests.variants import vary
 
 
 async def test_a_deleted_secret_leaves_the_list_of_its_own_account_only(cluster):
@@ -31,3 +36,47 @@ async def test_a_deleted_secret_leaves_the_list_of_its_own_account_only(cluster)
 
     await cluster.until(removed)
     assert (await client.get(ServiceAccount, "another", namespace="default")).secrets == listed
+
+
+SIGNING = partial(ServiceAccountTokenController, source=TokenSource(sign=lambda *_: "signed"))
+ACCOUNT = ServiceAccount(metadata=meta("robot", uid="1"), secrets=(ObjectReference(name="t"),))
+NAMESAKE = vary(ACCOUNT, metadata={"uid": "2"})
+SECRET = Secret(metadata=meta("t", annotations={ACCOUNT_NAME: "robot", ACCOUNT_UID: "1"}), type=TYPE)
+GET = "get serviceaccounts/robot"
+
+
+@pytest.mark.parametrize(
+    ("cached", "stored", "actions"),
+    [
+        ([SECRET, ACCOUNT], ACCOUNT, "update secrets/t"),
+        ([SECRET], ACCOUNT, f"{GET}, update secrets/t"),
+        ([SECRET, NAMESAKE], ACCOUNT, f"{GET}, update secrets/t"),
+        ([SECRET, NAMESAKE], NAMESAKE, f"{GET}, delete secrets/t"),
+        ([vary(SECRET, type="Opaque")], NOT_FOUND, ""),
+        ([vary(SECRET, data={"token": b"mine", "namespace": b"mine"}), ACCOUNT], ACCOUNT, ""),
+    ],
+)
+async def test_a_secret_is_filled_once_and_deleted_only_if_the_server_lacks_its_account(
+    cached, stored, actions
+):
+    assert await Stepper(SIGNING, *cached, responses={GET: stored}).reconcile("default/t") == actions
+
+
+async def test_secrets_stay_empty_without_a_signing_key():
+    assert await Stepper(ServiceAccountTokenController, SECRET, ACCOUNT).reconcile("default/t") == ""
+
+
+@pytest.mark.parametrize(
+    ("secret", "account"),
+    [(SECRET, NAMESAKE), (SECRET, vary(ACCOUNT, secrets=())), (vary(SECRET, type="Opaque"), ACCOUNT)],
+)
+async def test_an_account_is_not_written_for_a_deleted_secret_that_was_not_its_token(secret, account):
+    stepper = Stepper(SIGNING, secret, account)
+    stepper.remove(secret)
+    assert await stepper.reconcile("default/t") == ""
+
+
+def test_only_the_deletion_of_an_account_enqueues_its_secrets():
+    stepper = Stepper(SIGNING, SECRET)
+    assert stepper.put(ACCOUNT) == stepper.put(vary(ACCOUNT, secrets=())) == []
+    assert stepper.remove(ACCOUNT) == ["default/t"]

@@ -1,11 +1,15 @@
 """Finished jobs are deleted after their time to live."""
 
+import pytest
 from msgspec.structs import replace
 from objects import meta, template
 from running import gone, held
+from services import terminating
+from stepping import Stepper
 
 from kube.api.types.batch_v1 import Job, JobCondition, JobSpec
 from kube.apimachinery.time import time_from_unix_seconds
+from tests.variants import vary
 
 
 async def test_a_finished_job_goes_in_time(cluster):
@@ -28,3 +32,29 @@ async def test_a_finished_job_goes_in_time(cluster):
     await cluster.client.patch(Job, "later", {"metadata": {"labels": {"seen": "yes"}}}, namespace="default")
     await cluster.until(gone(cluster, Job, "later"))
     assert await held(cluster, Job, "never")()
+
+
+def finished(ttl, at="2023-11-14T22:13:20Z"):
+    """By default, the Job finishes when a FakeClock starts."""
+    conditions = (JobCondition(type="Complete", status="True", last_transition_time=at),)
+    return vary(
+        Job(metadata=meta()), spec={"ttl_seconds_after_finished": ttl}, status={"conditions": conditions}
+    )
+
+
+@pytest.mark.parametrize(
+    ("cached", "stored", "actions"),
+    [
+        ([finished(0)], finished(0), "get jobs/web, delete jobs/web Foreground"),
+        ([finished(0)], finished(60), "get jobs/web, requeue 60"),
+        ([finished(0)], finished(None), "get jobs/web"),
+        ([finished(60)], None, "requeue 60"),
+        ([finished(0, at=None)], None, ""),
+        ([vary(finished(0), status={"conditions": ()})], None, ""),
+        ([terminating(finished(0))], None, ""),
+        ([], None, ""),
+    ],
+)
+async def test_a_job_goes_only_if_it_has_expired_in_the_cache_and_on_the_server(cached, stored, actions):
+    stepper = Stepper("ttl-after-finished", *cached, responses={"get jobs/web": stored})
+    assert await stepper.reconcile("default/web") == actions

@@ -5,6 +5,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509 import CertificateSigningRequestBuilder, Name, load_pem_x509_certificate
 from running import gone, held
+from stepping import Stepper
 
 from kube.api.types.certificates_v1 import (
     CertificateSigningRequest,
@@ -73,3 +74,19 @@ async def test_a_request_without_an_answer_goes_after_a_day(cluster):
     cluster.clock.ahead += 61
     await cluster.client.patch(CertificateSigningRequest, "a", {"metadata": {"labels": {"age": "24h"}}})
     await cluster.until(gone(cluster, CertificateSigningRequest, "a"))
+
+
+@pytest.mark.parametrize(
+    ("kind", "updated", "actions"),
+    [
+        ("Approved", None, ""),
+        ("Other", "2001-01-01T00:00:00Z", ""),
+        ("Failed", "2023-11-14T22:13:20Z", "requeue 3600"),
+    ],
+)
+async def test_an_expired_certificate_counts_only_with_a_dated_approval(kind, updated, actions):
+    condition = CertificateSigningRequestCondition(type=kind, status="True", last_update_time=updated)
+    expired = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
+    status = CertificateSigningRequestStatus(conditions=(condition,), certificate=expired)
+    request = CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)
+    assert await Stepper("csrcleaner", request).reconcile("a") == actions

@@ -1,0 +1,126 @@
+"""The garbage collector deletes an object only if all its owners are certainly gone."""
+
+import pytest
+from services import terminating
+from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
+
+from kube.api.types.core_v1 import ConfigMap, Event, Node
+from kube.controllers.garbagecollector.controller import UnknownOwnerError
+from tests.controllers.garbagecollector.test_graph import meta, reference
+from tests.variants import vary
+
+
+def config_map(name, *owners, deleting_with=""):
+    finalizers = (deleting_with,) if deleting_with else ()
+    return ConfigMap(metadata=meta(name, *owners, finalizers=finalizers, deleting=bool(finalizers)))
+
+
+BLOCKING = reference("owner", block=True)
+OWNER, CHILD, GRANDCHILD = (
+    config_map("owner"),
+    config_map("child", BLOCKING),
+    config_map("grandchild", reference("child")),
+)
+WAITING = config_map("owner", deleting_with="foregroundDeletion")
+ORPHANING = config_map("owner", deleting_with="orphan")
+GET_OWNER, GET, DELETE, PATCH = (
+    "get configmaps/owner",
+    "get configmaps/child",
+    "delete configmaps/child",
+    "patch configmaps/child",
+)
+
+
+@pytest.mark.parametrize(
+    ("cached", "actions"),
+    [
+        ([config_map("child")], ""),
+        ([OWNER, CHILD], ""),
+        ([terminating(CHILD)], ""),
+        ([CHILD, GRANDCHILD], f"{GET_OWNER}, {DELETE} Background"),
+        ([vary(CHILD, metadata={"finalizers": ("orphan",)})], f"{GET_OWNER}, {DELETE} Orphan"),
+        ([OWNER, config_map("child", BLOCKING, reference("gone"))], f"get configmaps/gone, {PATCH}"),
+        ([WAITING, CHILD], f"{DELETE} Background"),
+        ([WAITING, CHILD, GRANDCHILD], f"{DELETE} Foreground"),
+        ([config_map("child", reference("owner", kind="Unknown"))], "retry"),
+        ([Node(metadata=meta("child", BLOCKING, namespace=""))], ""),
+        (
+            [Node(metadata=meta("child", reference("owner", kind="Node"), namespace=""))],
+            "get nodes/owner, delete nodes/child Background",
+        ),
+    ],
+)
+async def test_the_owners_decide_the_fate_of_a_dependent(cached, actions):
+    assert await Stepper("garbagecollector", *cached).reconcile("uid-child") == actions
+
+
+@pytest.mark.parametrize(
+    ("cached", "responses", "actions"),
+    [
+        ([CHILD], {}, f"{GET_OWNER}, enqueue uid-child"),
+        ([CHILD], {GET_OWNER: OWNER}, f"{GET_OWNER}, requeue 1"),
+        ([config_map("child", reference("owner", kind="Unknown"))], {}, "retry"),
+        ([WAITING, CHILD, config_map("loose", reference("owner"))], {}, "enqueue uid-child"),
+        ([WAITING, terminating(CHILD)], {}, ""),
+        ([WAITING, config_map("loose", reference("owner"))], {}, "patch configmaps/owner"),
+        ([ORPHANING, CHILD], {}, f"{PATCH}, patch configmaps/owner"),
+        ([ORPHANING, CHILD], {PATCH: FAILURE}, f"{PATCH}, retry"),
+    ],
+)
+async def test_an_owner_is_looked_up_or_waits_for_its_dependents(cached, responses, actions):
+    assert await Stepper("garbagecollector", *cached, responses=responses).reconcile("uid-owner") == actions
+
+
+@pytest.mark.parametrize(
+    ("responses", "actions"),
+    [
+        ({DELETE: NOT_FOUND}, "enqueue uid-grandchild"),
+        ({DELETE: FAILURE}, "retry"),
+        ({DELETE: CONFLICT}, f"{GET}, {DELETE} Background"),
+        ({DELETE: CONFLICT, GET: NOT_FOUND}, f"{GET}, enqueue uid-grandchild"),
+        ({DELETE: CONFLICT, GET: config_map("child", reference("adopter"))}, f"{GET}, retry"),
+    ],
+)
+async def test_a_failed_deletion_is_repeated_only_if_the_owners_are_the_same(responses, actions):
+    stepper = Stepper("garbagecollector", OWNER, CHILD, GRANDCHILD, responses=responses)
+    stepper.remove(OWNER)
+    assert await stepper.reconcile("uid-child") == f"{DELETE} Background, {actions}"
+
+
+async def test_a_cycle_of_owners_is_unblocked():
+    owner = config_map("owner", reference("child", block=True), deleting_with="foregroundDeletion")
+    stepper = Stepper("garbagecollector", owner, config_map("child", BLOCKING, reference("gone")))
+    assert await stepper.reconcile("uid-child", without="get") == f"{PATCH}, {DELETE} Foreground"
+    assert stepper.written["metadata"]["ownerReferences"] == [
+        {"uid": "uid-owner", "blockOwnerDeletion": False}
+    ]
+
+
+async def test_the_cache_may_be_ahead_of_the_graph():
+    stepper = Stepper(
+        "garbagecollector", WAITING, config_map("child", reference("owner")), responses={DELETE: CONFLICT}
+    )
+    cache = stepper.lister(ConfigMap)
+    cache.put(config_map("owner", deleting_with="example.com/held"))
+    assert await stepper.reconcile("uid-owner") == ""
+    cache.remove(OWNER)
+    cache.remove(CHILD)
+    assert await stepper.reconcile("uid-owner") == ""
+    assert await stepper.reconcile("uid-child") == f"{GET_OWNER}, {DELETE} Background, retry"
+
+
+async def test_an_owner_that_the_server_lacks_is_not_revived_by_the_cache():
+    stepper = Stepper("garbagecollector", CHILD, responses={DELETE: NOT_FOUND, GET: NOT_FOUND})
+    await stepper.reconcile("uid-child")
+    stepper.put(GRANDCHILD)
+    assert await stepper.reconcile("uid-grandchild") == f"{GET}, delete configmaps/grandchild Background"
+
+
+async def test_the_error_for_an_unknown_kind_of_owner_names_it():
+    stepper = Stepper("garbagecollector", config_map("child", reference("owner", kind="Widget")))
+    with pytest.raises(UnknownOwnerError, match='no matches for kind "Widget" in version "v1"'):
+        await stepper.controller.reconcile("uid-child")
+
+
+def test_events_are_not_collected():
+    assert Stepper("garbagecollector").put(Event(metadata=CHILD.metadata)) == []
