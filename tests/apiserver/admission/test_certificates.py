@@ -29,6 +29,7 @@ from kube.apiserver.admission.plugins.certificates import (
 )
 from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, AuthorizationVerdict
 from kube.base.chance import SeededRandom
+from tests.variants import vary
 
 CLIENT = "kubernetes.io/kube-apiserver-client"
 
@@ -111,4 +112,19 @@ async def test_nobody_gets_a_certificate_of_the_masters(table: Any) -> None:
     with pytest.raises(ApiError, match=f"use of {CLIENT} signer with system:masters group is not allowed"):
         await plugin.validate(
             context(table, "certificatesigningrequests", "", request("system:masters"), None)
+        )
+
+
+async def test_other_signers_may_sign_for_the_masters(table: Any) -> None:
+    asked = vary(request("system:masters"), spec={"signer_name": "a.io/b"})
+    await CertificateSubjectRestriction().validate(
+        context(table, "certificatesigningrequests", "", asked, None)
+    )
+
+
+async def test_a_new_bundle_needs_the_permission_to_attest(table: Any) -> None:
+    bundle = ClusterTrustBundle(spec=ClusterTrustBundleSpec(signer_name="a.io/b"))
+    with pytest.raises(ApiError, match="not permitted to attest"):
+        await ClusterTrustBundleAttest(Rules()).validate(
+            context(table, "clustertrustbundles", "", bundle, None)
         )

@@ -1,5 +1,8 @@
 """Plugins complete pods with accounts, tokens, tolerations, priorities, runtime classes and node labels."""
 
+import asyncio
+from functools import partial
+
 import pytest
 from msgspec.structs import replace
 
@@ -7,6 +10,7 @@ from kube.api.types.core_v1 import (
     Binding,
     Container,
     LocalObjectReference,
+    Namespace,
     Node,
     NodeCondition,
     NodeSpec,
@@ -14,6 +18,7 @@ from kube.api.types.core_v1 import (
     ObjectReference,
     Pod,
     PodSpec,
+    ProjectedVolumeSource,
     ResourceRequirements,
     SecretVolumeSource,
     ServiceAccount,
@@ -320,3 +325,27 @@ async def test_a_running_pods_own_resources_change_only_if_its_node_can_do_that(
     status = replace(node.status, allocatable=capacity, declared_features=(feature,))
     await api.update(replace(node, status=status), subresource="status")
     assert (await api.update(wanted, subresource="resize")).spec.resources == sized("2")
+
+
+async def test_a_mirror_pod_may_have_volumes_but_no_token(api):
+    mirror = partial(pod, annotations={"kubernetes.io/config.mirror": "x"}, node_name="n")
+    await api.create(
+        mirror("a", volumes=(Volume(name="a"), Volume(name="b", projected=ProjectedVolumeSource())))
+    )
+    with_token = mirror("b", volumes=(await api.create(pod())).spec.volumes)
+    assert "may not use ServiceAccountToken" in await refused(api.create(with_token))
+
+
+async def test_a_copied_token_volume_is_mounted_and_not_added_again(api):
+    original = (await api.create(pod())).spec
+    assert (await api.create(pod("copy", volumes=original.volumes))).spec == original
+
+
+async def test_a_pod_waits_for_the_default_account(bare_api, clock):
+    await bare_api.create(Namespace(metadata=ObjectMeta(name="default")))
+    creation = asyncio.create_task(bare_api.create(pod()))
+    while not creation.done() and (clock.next_deadline() or 1) > 0.2:  # noqa: ASYNC110  # there is no event for it
+        await asyncio.sleep(0)
+    await bare_api.create(ServiceAccount(metadata=ObjectMeta(name="default")))
+    clock.advance(0.2)
+    assert (await creation).spec.service_account_name == "default"

@@ -1,6 +1,7 @@
 """Certificates and tokens identify users. Unknown credentials are refused without a reason."""
 
 import logging
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -8,21 +9,28 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
+from multidict import CIMultiDict
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
+from kube.apiserver.authentication.configuration import AnonymousAuthConfig, AnonymousCondition
 from kube.apiserver.authentication.interface import (
+    ANONYMOUS_USER,
     CREDENTIAL_ID,
     Credentials,
     InvalidCredentialsError,
     service_account_user,
+    with_authenticated_group,
 )
+from kube.apiserver.authentication.request_header import ProxyAuthenticator, RequestHeader
+from kube.apiserver.authentication.reviewed_tokens import TokenReviewAuthenticator
 from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
+from kube.base.wire.certificate_request import parse_certificate_request
 from tests.clock import FakeClock
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
@@ -151,3 +159,92 @@ def test_a_service_account_is_a_user_of_three_groups():
     user = service_account_user("ns", "robot", "u-1")
     assert (user.username, user.uid) == ("system:serviceaccount:ns:robot", "u-1")
     assert user.groups == ("system:serviceaccounts", "system:serviceaccounts:ns", "system:authenticated")
+
+
+@pytest.mark.parametrize(
+    ("header", "warnings"), [("Bearer  s3cret", 1), ("Bearer s3cret", 0), ("Basic a", 0)]
+)
+async def test_only_a_token_after_two_spaces_causes_a_warning(authenticator, header, warnings):
+    credentials = Credentials(authorization=header)
+    await authenticator.authenticate(credentials)
+    credentials.warn_if_token_ignored()
+    assert len(credentials.warnings) == warnings
+
+
+def test_an_unauthenticated_user_never_joins_the_authenticated_group():
+    assert with_authenticated_group(ANONYMOUS_USER).groups == ("system:unauthenticated",)
+
+
+async def test_anonymous_access_can_be_limited_to_paths(authenticator):
+    authenticator.set_anonymous_access(
+        AnonymousAuthConfig(enabled=True, conditions=(AnonymousCondition("/livez"),))
+    )
+    assert await authenticator.authenticate(Credentials(path="/livez")) == ANONYMOUS_USER
+    with pytest.raises(ApiError, match="Unauthorized"):
+        await authenticator.authenticate(Credentials(path="/api"))
+
+
+async def test_a_token_without_audiences_is_valid_only_for_the_api_server():
+    tokens = BearerAuthenticator(StaticTokenAuthenticator({"a": ADMIN}), audiences=("api",))
+    with pytest.raises(InvalidCredentialsError):
+        await tokens.authenticate_token("a", ("vault",))
+
+
+async def test_a_reviewed_token_is_refused_if_it_is_unknown_but_not_if_it_is_absent():
+    async def review(token):
+        return {"a": ADMIN}.get(token)
+
+    tokens = TokenReviewAuthenticator(review)
+    assert await tokens.authenticate(Credentials(authorization="Bearer a")) == ADMIN
+    assert await tokens.authenticate(Credentials()) is None
+    with pytest.raises(InvalidCredentialsError):
+        await tokens.authenticate(Credentials(authorization="Bearer b"))
+
+
+def issue(authority, now, subject):
+    """``subject`` is a distinguished name such as `CN=jane,UID=7`."""
+    name = x509.Name.from_rfc4514_string(subject, {"UID": x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")})
+    request = x509.CertificateSigningRequestBuilder().subject_name(name)
+    pem = request.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256()).public_bytes(
+        serialization.Encoding.PEM
+    )
+    signed = authority.sign(parse_certificate_request(pem), ["client auth"], 3600, now)
+    return x509.load_pem_x509_certificate(signed).public_bytes(serialization.Encoding.DER)
+
+
+@pytest.mark.parametrize(
+    ("subject", "message"), [("CN=a,UID=1,UID=2", "expected 1 UID"), ("CN=a,UID=", "empty")]
+)
+async def test_a_certificate_with_an_ambiguous_uid_is_refused(authority, clock, subject, message):
+    credentials = Credentials(certificate=issue(authority, clock.now(), subject))
+    with pytest.raises(InvalidCredentialsError, match=message):
+        await CertificateAuthenticator(clock, Metrics()).authenticate(credentials)
+
+
+@pytest.mark.parametrize(
+    ("is_proxy_ca", "subject", "allowed", "named", "expected"),
+    [
+        (True, "CN=proxy", ("proxy",), "jane", "jane"),
+        (True, "CN=other", (), "jane", "jane"),
+        (True, "CN=other", ("proxy",), "jane", None),
+        (True, "O=proxy", ("proxy",), "jane", None),
+        (True, "CN=proxy", ("proxy",), "", None),
+        (False, "CN=proxy", ("proxy",), "jane", "proxy"),
+        (False, None, (), "jane", "system:anonymous"),
+    ],
+)
+async def test_only_an_allowed_proxy_names_the_user(
+    authority, clock, *, is_proxy_ca, subject, allowed, named, expected
+):
+    proxy_ca = CertificateAuthority.create(clock.now(), SeededRandom(2), "proxies")
+    options = RequestHeader(client_ca=proxy_ca.certificate, allowed_names=allowed)
+    proxies = ProxyAuthenticator(options, CertificateAuthenticator(clock, Metrics()), authority.certificate)
+    certificate = subject and issue(proxy_ca if is_proxy_ca else authority, clock.now(), subject)
+    headers = CIMultiDict(
+        {"X-Remote-User": named, "X-Remote-Group": "", "X-Remote-Extra-A": "b", "Accept": "*"}
+    )
+    with nullcontext() if expected else pytest.raises(ApiError, match="Unauthorized"):
+        user = await RequestAuthenticator(proxies).authenticate(Credentials(certificate, headers=headers))
+        assert user.username == expected
+        assert "" not in user.groups
+    assert list(headers) == ["Accept"]

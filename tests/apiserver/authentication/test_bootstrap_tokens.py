@@ -59,3 +59,11 @@ async def test_accepted(changes, groups):
 )
 async def test_refused(changes, fields):
     assert await user_of(changes, **fields) is None
+
+
+async def test_a_token_without_a_secret_is_unknown():
+    async def find(*_):
+        return None
+
+    tokens = BootstrapTokenAuthenticator(find, FakeClock())
+    assert await tokens.authenticate_token("abcdef.0123456789abcdef", ()) is None

@@ -16,6 +16,7 @@ from kube.apiserver.webhook.client import WebhookClient
 from kube.base.chance import SeededRandom
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
+from tests.variants import vary
 
 KEY = jwt.SigningKey(generate_token_signing_key(SeededRandom(1)))
 CLAIMS = {"sub": "jane", "aud": "kube", "role": ["dev", "ops"], "email": "jane@x.org", "email_verified": True}
@@ -207,3 +208,69 @@ async def test_groups_that_another_server_has(provider, client):
     )
     with pytest.raises(InvalidCredentialsError, match="failed to verify signature"):
         await user_of(provider, client, mappings, claims)
+
+
+WITH_GROUPS = {**BY_CLAIM, "groups": {"claim": "groups", "prefix": ""}}
+
+
+def distributed(provider):
+    return {
+        "_claim_names": {"groups": "far"},
+        "_claim_sources": {"far": {"endpoint": f"{provider.url}/groups"}},
+    }
+
+
+@pytest.mark.parametrize(
+    ("pages", "message"),
+    [
+        ({WELL_KNOWN: {"issuer": "other", "jwks_uri": ""}}, "not initialized: issuer did not match"),
+        ({"/keys": answer(b"{}", "404 Not Found")}, "not initialized: .* answered 404"),
+        ({"/groups": {}}, "sent no token"),
+    ],
+)
+async def test_a_faulty_provider_is_named_as_the_reason(provider, client, pages, message):
+    provider.pages |= pages
+    with pytest.raises(InvalidCredentialsError, match=message):
+        await user_of(provider, client, WITH_GROUPS, distributed(provider))
+
+
+async def test_groups_are_fetched_only_if_they_are_wanted_missing_and_have_a_source(provider, client):
+    provider.pages["/groups"] = {}
+    for mappings, claims in (
+        (BY_CLAIM, {"_claim_names": "malformed"}),
+        (WITH_GROUPS, {}),
+        (WITH_GROUPS, distributed(provider) | {"groups": []}),
+        (WITH_GROUPS, distributed(provider) | {"_claim_names": {}}),
+        (WITH_GROUPS, distributed(provider) | {"_claim_sources": {"far": {}}}),
+    ):
+        assert (await user_of(provider, client, mappings, claims)).groups == ()
+
+
+async def test_known_keys_are_not_fetched_again(provider, client):
+    clock, other = FakeClock(), f"{provider.url}/other"
+    provider.pages[f"/other{WELL_KNOWN}"] = provider.pages[WELL_KNOWN] | {"issuer": other}
+    provider.pages["/groups"] = answer(KEY.sign({"iss": other, "exp": 4e9, "groups": [], **CLAIMS}).encode())
+    tokens = OidcAuthenticator(configuration(provider, WITH_GROUPS), ("ES256",), lambda: client, clock)
+    for _ in range(2):
+        provider.received.clear()
+        clock.advance(60)
+        claims = {"iss": provider.url, "exp": clock.now(), **CLAIMS, **distributed(provider)}
+        assert await tokens.authenticate_token(KEY.sign(claims), ())
+    assert [each.target for each in provider.received] == ["/groups"]
+
+
+async def test_forged_tokens_do_not_prolong_the_pause_between_fetches(provider, client):
+    clock, token = FakeClock(), jwt.parse_jwt(KEY.sign({}))
+    keys = OidcAuthenticator(configuration(provider, BY_CLAIM), ("ES256",), lambda: client, clock).keys
+    for key_id in ("next", "forged"):
+        with pytest.raises(InvalidCredentialsError):
+            await keys.verify(vary(token, header={"kid": key_id}))
+        clock.advance(5)
+    provider.pages["/keys"] = {"keys": [JWK | {"kid": "next"}]}
+    await keys.verify(vary(token, header={"kid": "next"}))
+
+
+async def test_only_the_configured_algorithms_are_accepted(provider, client):
+    tokens = OidcAuthenticator(configuration(provider, BY_CLAIM), ("RS256",), lambda: client, FakeClock())
+    with pytest.raises(InvalidCredentialsError, match="unsupported algorithm"):
+        await tokens.authenticate_token(KEY.sign({"iss": provider.url, "exp": 4e9, **CLAIMS}), ())

@@ -1,14 +1,15 @@
 """Tokens of service accounts are valid until they expire, or an object that they need is gone."""
 
+import json
 import re
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from msgspec.structs import replace
 
-from kube.api.helpers.legacy_tokens import INVALID_SINCE
+from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, format_date
 from kube.api.types.core_v1 import Node, ObjectReference, Pod, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
@@ -23,6 +24,7 @@ from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
+from tests.variants import vary
 
 API = ("api",)
 OBJECTS = {
@@ -226,3 +228,64 @@ async def test_uses_of_tokens_from_secrets_are_counted(references, labels, expec
         found = await tokens.authenticate_token(token, API)
         assert bool(found.warning) is ("legacy_auto_token_uses" in expected)
     assert uses(server) == {"legacy_tokens": 1, **expected}
+
+
+DELETED = {"deletion_timestamp": "2001-01-01T00:00:00Z"}
+
+
+async def test_a_token_ends_after_the_grace_period_of_its_account():
+    server = Server()
+    server.objects["serviceaccounts"] = vary(OBJECTS["serviceaccounts"], metadata=DELETED)
+    assert await server.refusal(server.issue()) == "service account ns/robot has been deleted"
+
+
+async def test_a_webhook_token_needs_its_feature_gate():
+    server = Server()
+    assert "is disabled" in await server.refusal(
+        server.issue(attestations={"admissionReviewAPIGroups": ("*",)})
+    )
+
+
+@pytest.mark.parametrize(("node", "extra"), [(Reference(), []), (Reference("n1"), ["node-name"])])
+async def test_optional_claims_may_be_missing(node, extra):
+    server = Server()
+    binding = replace(ACCOUNT, pod=Reference("web", "p"), node=node)
+    token = server.issuer.key.sign({"iss": "issuer", "aud": "api", "kubernetes.io": binding})
+    user = (await server.tokens.authenticate_token(token, API)).user
+    assert [key.partition("/")[2] for key in user.extra] == [*extra, "pod-name", "pod-uid"]
+
+
+async def test_a_token_of_another_issuer_is_not_accepted_despite_its_signature():
+    server = Server()
+    token = server.issuer.key.sign({"iss": "other", "aud": "api", "kubernetes.io": ACCOUNT})
+    assert await server.tokens.authenticate_token(token, API) is None
+
+
+@pytest.mark.parametrize(
+    ("claims", "secret", "account", "message"),
+    [
+        ({}, {}, {}, ""),
+        ({"sub": "admin"}, {}, {}, "sub claim is invalid"),
+        ({}, {"metadata": DELETED}, {}, "has been invalidated"),
+        ({}, {"data": {"token": b"rotated"}}, {}, "does not match server's copy"),
+        ({}, {}, None, "not found"),
+        ({}, {}, DELETED, "has been deleted"),
+        ({}, {}, {"uid": "b"}, "does not match claim"),
+    ],
+)
+async def test_a_legacy_token_needs_its_secret_and_its_account(claims, secret, account, message):
+    async def note_use(*_):
+        pytest.fail("today's use is already recorded")
+
+    server, robot = Server(), OBJECTS["serviceaccounts"]
+    key = server.issuer.key
+    token = key.sign(json.loads(jwt.parse_jwt(sign_legacy_token(key, robot, "web")).payload) | claims)
+    labels = {LAST_USED: format_date(server.clock.now())}
+    valid = vary(OBJECTS["secrets"], data={"token": token.encode()}, metadata={"labels": labels})
+    server.objects["secrets"] = vary(valid, **secret)
+    server.objects["serviceaccounts"] = None if account is None else vary(robot, metadata=account)
+    tokens = LegacyTokenAuthenticator(
+        [key.public], server._find, server.clock, note_use, TokenMetrics(Metrics())
+    )
+    with pytest.raises(InvalidCredentialsError, match=message) if message else nullcontext():
+        assert await tokens.authenticate_token(token, API)

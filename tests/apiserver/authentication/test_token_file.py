@@ -61,3 +61,9 @@ def test_a_mistake_is_located(text: str, message: str) -> None:
         parse_token_file(text.encode(), "t.csv")
     assert str(error.value).startswith(message)
     assert "s3cret" not in str(error.value)
+
+
+def test_a_token_that_is_commented_out_is_still_valid_as_in_kubernetes() -> None:
+    users, (warning,) = parse_token_file(b"#s3cret,joe,8\n", "t.csv")
+    assert list(users) == ["#s3cret"]
+    assert "# does not start a comment here" in warning

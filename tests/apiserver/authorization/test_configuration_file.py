@@ -1,11 +1,13 @@
 """An AuthorizationConfiguration is refused with the messages of kube-apiserver 1.36."""
 
 import json
+from functools import partial
 
 import pytest
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authorization.configuration_file import load_configuration
+from kube.apiserver.authorization.options import AuthorizationOptions
 
 RBAC = {"type": "RBAC", "name": "rbac"}
 
@@ -89,3 +91,19 @@ def test_faults_of_a_webhook(kubeconfig):
     assert "authorizers[0].matchConditions[0].expression: Required value" in found
     assert '[1].expression: Invalid value: "request.user": must evaluate to bool but got string' in found
     assert "compilation failed: ERROR: <input>:1:8: undefined field 'foo'" in found
+
+
+def test_there_may_be_several_webhooks_with_up_to_64_conditions(kubeconfig):
+    conditions = [{"expression": f"request.user == '{number}'"} for number in range(65)]
+    build = partial(webhook, kubeconfig, matchConditionSubjectAccessReviewVersion="v1")
+    found = load_configuration(file(build(matchConditions=conditions[:1]), build() | {"name": "second"}))
+    assert len(found.authorizers) == 2
+    assert "must have at most 64 items" in complaint(build(matchConditions=conditions))
+
+
+@pytest.mark.parametrize(
+    ("mode", "message"), [("rbac", "not a valid mode"), ("Webhook", "specified together")]
+)
+def test_options_refuse_a_mode_that_cannot_be_served(mode, message):
+    with pytest.raises(ValueError, match=message):
+        AuthorizationOptions(modes=(mode,))

@@ -5,6 +5,7 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
+from kube.api.releases.features import resolve_features
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -12,6 +13,7 @@ from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_acco
 from kube.apiserver.authorization.default_roles import aggregate_rules, default_rbac_objects, reconcile
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.rbac import RbacPolicy
+from tests.variants import vary
 
 OBJECTS = default_rbac_objects()
 BY_NAME = {(obj.kind, obj.metadata.namespace, obj.metadata.name): obj for obj in OBJECTS}
@@ -154,3 +156,23 @@ def test_a_binding_to_another_role_is_made_anew():
     assert reconcile(moved, BINDING).role_ref == BINDING.role_ref
     with pytest.raises(TypeError):
         reconcile(ROLE, BINDING)
+
+
+@pytest.mark.parametrize("is_on", [False, True])
+def test_a_gate_adds_the_fine_grained_rights_of_the_kubelet_api(is_on):
+    objects = default_rbac_objects(features=resolve_features("1.35", {"KubeletFineGrainedAuthz": is_on}))
+    (role,) = [each for each in objects if each.metadata.name == "system:kubelet-api-admin"]
+    assert any("nodes/configz" in rule.resources for rule in role.rules) is is_on
+
+
+def test_an_aggregated_role_has_each_rule_of_the_others_once():
+    source = BY_NAME["ClusterRole", "", "system:metrics-reader"]
+    view = vary(BY_NAME["ClusterRole", "", "view"], metadata={"labels": source.metadata.labels})
+    assert aggregate_rules(view, [view, source, vary(source, metadata={"name": "copy"})]) == source.rules
+
+
+def test_a_binding_gets_its_labels_back_but_cannot_become_a_role():
+    binding = BY_NAME["ClusterRoleBinding", "", "cluster-admin"]
+    assert reconcile(vary(binding, metadata={"labels": {}}), binding) == binding
+    with pytest.raises(TypeError, match="cannot become a ClusterRole"):
+        reconcile(binding, BY_NAME["ClusterRole", "", "cluster-admin"])

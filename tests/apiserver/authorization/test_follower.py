@@ -1,9 +1,11 @@
 """The policy follows the store: changes, new watches, and deletions between two watches."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
+from kube.api.resources import ResourceTable
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, PolicyRule, RoleRef, Subject
 from kube.apimachinery.errors import expired, service_unavailable
@@ -125,3 +127,19 @@ async def test_one_role_that_cannot_be_read_takes_nobody_elses(server, follow, s
     await write(server, "create", binding("c", "joe"))
     await until(lambda: may(policy, "joe"))
     assert may(policy, "jane")
+
+
+async def test_a_repeated_start_watches_each_served_resource_once_and_ignores_bookmarks(table):
+    watched = []
+
+    async def watch(request, sink):
+        watched.append(request.resource.plural)
+        sink.deliver([SimpleNamespace(type="BOOKMARK", object=None)])
+        return SimpleNamespace(cancel=lambda: None)
+
+    served = ResourceTable([each for each in table if each.plural != "roles"])
+    follower = PolicyWatcher(RbacPolicy(), SimpleNamespace(watch=watch), served, SystemClock())
+    await follower.start()
+    await follower.start()
+    await follower.aclose()
+    assert watched == ["clusterroles", "clusterrolebindings", "rolebindings"]

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import (
     ConfigMapVolumeSource,
@@ -17,8 +18,12 @@ from kube.api.types.core_v1 import (
     SecretVolumeSource,
     Volume,
 )
+from kube.api.types.resource_v1 import ResourceSlice, ResourceSliceSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.authentication.interface import build_node_user_info
 from kube.apiserver.authorization.interface import (
+    ALLOWED,
+    NO_OPINION,
     Attributes,
     AuthorizationPendingError,
     Decision,
@@ -53,6 +58,8 @@ VOLUME = PersistentVolume(
 OBJECTS = {
     "pods": [pod("a", "n1", SECRET, CONFIG, CLAIM), pod("b", "n2", {"secret": SecretVolumeSource(secret_name="other")}), pod("m", "n1", {"secret": SecretVolumeSource(secret_name="stolen")}, annotations=MIRROR)],
     "persistentvolumes": [VOLUME],
+    "resourceslices": [ResourceSlice(metadata=ObjectMeta(name=node), spec=ResourceSliceSpec(node_name=node)) for node in ("n1", "n2")],
+    "podcertificaterequests": [],
 }  # fmt: skip
 
 
@@ -92,7 +99,9 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
     verb, resource, name, selector = [*request.split(), "", ""][:4]
     resource, _, group = resource.partition("@")
     resource, _, subresource = resource.partition("/")
-    namespace = {"leases": "kube-node-lease", "nodes": "", "persistentvolumes": ""}.get(resource, "ns")
+    namespace = {"leases": "kube-node-lease", "nodes": "", "persistentvolumes": "", "resourceslices": ""}.get(
+        resource, "ns"
+    )
     asked = Attributes(
         user=UserInfo(username=user, groups=groups),
         verb=verb, resource=resource, subresource=subresource, api_group=group, namespace=namespace,
@@ -105,7 +114,9 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
     "get secrets s", "list secrets - metadata.name=s", "watch configmaps c", "get persistentvolumeclaims claim", "get persistentvolumes pv",
     "get secrets of-volume", "create serviceaccounts/token robot", "get pods a", "list pods - spec.nodeName=n1", "patch pods/status a",
     "get nodes n1", "patch nodes/status n1", "update leases@coordination.k8s.io n1", "create leases@coordination.k8s.io -", "list services -",
-    "create events -",
+    "create events -", "watch pods - metadata.name=a", "get serviceaccounts robot", "create csinodes@storage.k8s.io -", "get csinodes@storage.k8s.io n1",
+    "create resourceslices@resource.k8s.io -", "update resourceslices@resource.k8s.io n1", "list resourceslices@resource.k8s.io - spec.nodeName=n1",
+    "create podcertificaterequests@certificates.k8s.io -", "list podcertificaterequests@certificates.k8s.io - spec.nodeName=n1",
 ])  # fmt: skip
 async def test_allowed(authorizer, request_):
     assert (await decide(authorizer, request_)).decision is Decision.ALLOW
@@ -125,6 +136,24 @@ async def test_allowed(authorizer, request_):
     ("list nodes -", "node 'n1' cannot read all nodes, only its own Node object"),
     ("update leases@coordination.k8s.io n2", "can only access node lease with the same name as the requesting node"),
     ("delete deployments@apps x", ""),
+    ("delete nodes n1", ""),
+    ("get nodes/proxy n1", ""),
+    ("get secrets/status s", "cannot read subresource"),
+    ("get persistentvolumes/status pv", "cannot get subresource"),
+    ("delete persistentvolumeclaims/status claim", "can only get/update/patch this type"),
+    ("list serviceaccounts robot", "can only create tokens for individual service accounts"),
+    ("get serviceaccounts/token robot", "can only create tokens for individual service accounts"),
+    ("create serviceaccounts/token -", "can only create tokens for individual service accounts"),
+    ("create serviceaccounts robot", "can only create token subresource of serviceaccount"),
+    ("watch leases@coordination.k8s.io n1", "can only get, create, update, patch, or delete a node lease"),
+    ("watch csinodes@storage.k8s.io n1", "can only get, create, update, patch, or delete a CSINode"),
+    ("get csinodes/other@storage.k8s.io n1", "cannot authorize CSINode subresources"),
+    ("get csinodes@storage.k8s.io n2", "can only access CSINode with the same name as the requesting node"),
+    ("update resourceslices@resource.k8s.io n2", "no relationship found between node 'n1' and this object"),
+    ("update resourceslices/status@resource.k8s.io n1", "cannot authorize ResourceSlice subresources"),
+    ("get podcertificaterequests@certificates.k8s.io r", "no relationship found between node 'n1' and this object"),
+    ("get podcertificaterequests/status@certificates.k8s.io r", "nodes may not access the status subresource of PodCertificateRequests"),
+    ("delete podcertificaterequests@certificates.k8s.io r", "nodes may not delete podcertificaterequests"),
 ])  # fmt: skip
 async def test_refused(authorizer, request_, reason):
     verdict = await decide(authorizer, request_)
@@ -142,3 +171,29 @@ async def test_an_empty_cache_is_filled_first(authorizer):
     user = UserInfo(username="system:node:n1", groups=("system:nodes",))
     with pytest.raises(AuthorizationPendingError):
         authorizer.authorize(Attributes(user=user, verb="get", resource="secrets", namespace="ns", name="s"))
+
+
+async def test_the_name_of_a_node_grants_nothing_without_its_group(authorizer):
+    assert await decide(authorizer, "get secrets s", groups=()) == NO_OPINION
+
+
+@pytest.mark.parametrize(
+    ("group", "resource", "reason"),
+    [
+        ("", "secrets", "can only read namespaced"),
+        ("coordination.k8s.io", "leases", "can only access leases in"),
+    ],
+)
+def test_a_request_outside_of_its_namespace_is_refused(authorizer, group, resource, reason):
+    asked = Attributes(
+        user=build_node_user_info("n1"), verb="get", api_group=group, resource=resource, name="n1"
+    )
+    assert authorizer.authorize(asked).reason.startswith(reason)
+
+
+async def test_without_feature_gates_a_node_lists_all_slices_but_gets_no_service_account():
+    authorizer = NodeAuthorizer(None, EnabledFeatureGates())
+    assert await decide(authorizer, "list resourceslices@resource.k8s.io -") == ALLOWED
+    assert (
+        await decide(authorizer, "get serviceaccounts robot")
+    ).reason == "not allowed to get service accounts"

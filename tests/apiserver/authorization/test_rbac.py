@@ -1,6 +1,7 @@
 """RBAC allows exactly what the rules of a bound role name."""
 
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -18,7 +19,9 @@ from kube.api.types.rbac_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.authentication.interface import service_account_user
 from kube.apiserver.authorization.interface import (
+    DENY_ALL,
     Attributes,
     AuthorizationVerdict,
     Decision,
@@ -28,6 +31,7 @@ from kube.apiserver.authorization.interface import (
     forbidden_message,
 )
 from kube.apiserver.authorization.rbac import RbacPolicy, rule_allows
+from tests.variants import vary
 
 JANE = UserInfo(username="jane", groups=("dev", "system:authenticated"))
 ROBOT = UserInfo(username="system:serviceaccount:ns:robot", groups=("system:serviceaccounts",))
@@ -294,3 +298,32 @@ async def test_refusals(asked, verdict, message):
         await authorize_or_raise(Says(verdict), asked)
     status = refused.value.to_status()
     assert (status.code, status.reason, status.message) == (403, "Forbidden", message)
+
+
+def bind_reader(**subject):
+    return ClusterRoleBinding(
+        role_ref=RoleRef(kind="ClusterRole", name="reader"), subjects=(Subject(**subject),)
+    )
+
+
+def test_a_user_keeps_a_role_until_no_binding_refers_to_it():
+    first, second = (vary(bind_reader(kind="User", name="jane"), metadata={"name": name}) for name in "ab")
+    policy = RbacPolicy([READER, first, second])
+    policy.remove(first)
+    assert policy.authorize(ask()).decision is Decision.ALLOW
+    policy.set(vary(second, role_ref={"name": "other"}))
+    assert policy.authorize(ask()).decision is Decision.NO_OPINION
+
+
+@pytest.mark.parametrize(("kind", "namespace"), [("Robot", "ns"), ("ServiceAccount", "")])
+def test_a_malformed_subject_matches_no_service_account(kind, namespace):
+    policy = RbacPolicy([READER, bind_reader(kind=kind, namespace=namespace, name="robot")])
+    assert (
+        policy.authorize(ask(user=service_account_user(namespace, "robot"))).decision is Decision.NO_OPINION
+    )
+
+
+def test_a_union_reports_only_the_reasons_and_errors_that_were_given():
+    failing = SimpleNamespace(authorize=lambda _: AuthorizationVerdict(Decision.NO_OPINION, error="timeout"))
+    verdict = UnionAuthorizer(DENY_ALL, failing).authorize(ask())
+    assert (verdict.reason, verdict.error) == ("Everything is forbidden.", "timeout")

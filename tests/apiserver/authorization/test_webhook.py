@@ -12,6 +12,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.interface import InvalidCredentialsError
 from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator
 from kube.apiserver.authorization.interface import (
+    ALLOW_ALL,
     NO_OPINION,
     Attributes,
     AuthorizerError,
@@ -20,6 +21,7 @@ from kube.apiserver.authorization.interface import (
     authorize_or_raise,
 )
 from kube.apiserver.authorization.options import WebhookAuthorization
+from kube.apiserver.authorization.review_spec import build_access_review_for_webhook
 from kube.apiserver.authorization.webhook import WebhookAuthorizer
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.review import ReviewWebhook, ReviewWebhookClient
@@ -177,3 +179,15 @@ async def test_a_gate_decides_whether_selectors_are_sent(webhook, is_on):
     assert (b"labelSelector" in webhook.received[0].body) == is_on
     with nullcontext() if is_on else pytest.raises(ConfigurationError, match="AuthorizeWithSelectors"):
         build("has(request.resourceAttributes.fieldSelector)")
+
+
+async def test_a_denial_overrules_later_authorizers(webhook):
+    first = WebhookAuthorizer(webhook.reviewer, WebhookAuthorization(webhook=webhook.webhook), webhook.clock)
+    webhook.answers["jane"] = {"allowed": False, "denied": True, "reason": "never"}
+    with pytest.raises(ApiError, match="never"):
+        await authorize_or_raise(UnionAuthorizer(first, ALLOW_ALL), Attributes(user=JANE, verb="get"))
+
+
+def test_empty_fields_and_comparisons_of_labels_are_not_sent():
+    spec = build_access_review_for_webhook(Attributes(user=JANE, verb="list", label_selector="a>1"))
+    assert spec == {"user": "jane", "groups": ["dev"], "resourceAttributes": {"verb": "list"}}

@@ -91,3 +91,14 @@ async def test_deletion_of_another_namespace_of_that_name(bare_api, namespace):
 async def test_a_dry_deletion_leaves_it_active(bare_api, namespace):
     await bare_api.delete(Namespace, "team", dry_run=("All",))
     assert (await bare_api.get(Namespace, "team")).status.phase == "Active"
+
+
+async def test_a_repeated_deletion_changes_nothing(api):
+    made = await api.create(
+        Namespace(metadata=ObjectMeta(name="n"), spec=NamespaceSpec(finalizers=("kubernetes",)))
+    )
+    assert made.spec.finalizers == ("kubernetes",)
+    leaving = await api.delete(
+        Namespace, "n", preconditions=Preconditions(resource_version=made.metadata.resource_version)
+    )
+    assert await api.delete(Namespace, "n", propagation_policy="Orphan") == leaving

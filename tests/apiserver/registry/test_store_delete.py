@@ -1,14 +1,17 @@
 """Deletion by the generic registry store: at once, with a grace period, and of collections."""
 
+from contextlib import nullcontext
+
 import pytest
 from msgspec.structs import replace
 
 from kube.api.defaults import apply_defaults
-from kube.api.types.core_v1 import Container, Pod, PodSpec
+from kube.api.types.core_v1 import Container, Pod, PodSpec, Service, ServicePort, ServiceSpec
 from kube.api.types.storage_v1 import CSINode
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
+from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.registry.strategy import Strategy
@@ -308,3 +311,40 @@ class TestDeleteCollection:
 
 def test_a_deleted_object_has_the_same_nulls_as_a_stored_one():
     assert b'"drivers":null' in ObjectResult(CSINode(metadata=ObjectMeta(name="n"))).encoded
+
+
+async def test_a_dry_deletion_does_not_free_the_ip_of_a_service(api):
+    spec = ServiceSpec(ports=(ServicePort(port=80),))
+    made = await api.create(Service(metadata=_meta("a"), spec=spec))
+    await api.delete(Service, "a", dry_run=("All",))
+    with pytest.raises(ApiError, match="already allocated"):
+        await api.create(Service(metadata=_meta("b"), spec=made.spec))
+
+
+async def test_the_policy_in_the_finalizers_counts_also_after_other_finalizers(configmaps, ctx, config_map):
+    await configmaps.create(ctx, config_map(finalizers=("x/y", "orphan")))
+    result, _ = await configmaps.delete(ctx, "a", DeleteOptions())
+    assert result.object.metadata.finalizers == ("x/y", "orphan")
+
+
+async def test_a_kind_without_garbage_collection_does_not_wait_for_the_collector(server, ctx, config_map):
+    uncollected = server.install("configmaps", garbage_collection="Unsupported")
+    await uncollected.create(ctx, config_map())
+    _, gone = await uncollected.delete(ctx, "a", DeleteOptions(propagation_policy="Foreground"))
+    assert gone
+
+
+@pytest.mark.parametrize("is_corrupted", [False, True])
+async def test_the_object_may_change_between_its_mark_and_its_removal(
+    server, store, ctx, config_map, is_corrupted
+):
+    graceful = server.install("configmaps", make=Graceful)
+    uid = (await graceful.create(ctx, config_map())).object.metadata.uid
+    options = DeleteOptions(grace_period_seconds=0, preconditions=Preconditions(uid=uid))
+    deleter = await graceful.create_deleter(replace(ctx, name="a"), options)
+    await deleter.plan_next_deletion_action()
+    await deleter.attempt_delete()
+    key = b"/registry/configmaps/default/a"
+    await store.put(key, b"garbage" if is_corrupted else encode((await graceful.get(ctx, "a")).object))
+    with pytest.raises(ApiError) if is_corrupted else nullcontext():
+        assert await deleter.plan_next_deletion_action()

@@ -1,5 +1,7 @@
 """The graph of owners, and the objects that it reports for a check."""
 
+from functools import partial
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -210,3 +212,52 @@ def test_owners_that_are_linked_one_by_one_are_the_same_in_the_end(history):
                 reported.update(found)
     assert list(slow.differences(at_once)) == []
     assert {uid for uid, node in slow.nodes.items() if node.virtual} <= reported
+
+
+@pytest.mark.parametrize("kind", ["ConfigMap", "Node"])
+@pytest.mark.parametrize("is_owner_first", [False, True])
+def test_a_reference_with_the_wrong_name_is_checked_but_not_reported(graph, kind, is_owner_first):
+    see_owner = partial(see, graph, "owner", kind=kind, namespace="" if kind == "Node" else "default")
+    if is_owner_first:
+        see_owner()
+    keys = see(graph, "wrong", reference("other", kind=kind, uid="uid-owner"))
+    see(graph, "right", reference("owner", kind=kind))
+    assert (keys if is_owner_first else see_owner()) == ["uid-wrong"]
+    assert graph.pop_invalid_references() == []
+
+
+def test_the_namespace_of_an_unseen_owner_is_no_reason_for_a_report(graph):
+    see(graph, "a", reference("owner"))
+    see(graph, "b", reference("owner"), namespace="other")
+    assert graph.pop_invalid_references() == []
+    assert graph.mark_object_absent(graph.resolve_reference(reference("owner"), "other")) == ["uid-b"]
+
+
+def test_an_owner_is_not_checked_while_its_references_block_as_before(graph):
+    for name in "abc":
+        see(graph, name)
+    kept = reference("a", block=True), reference("b")
+    see(graph, "child", *kept)
+    assert see(graph, "child", *kept, reference("c")) == []
+    assert not graph.nodes["uid-child"].blocks_deletion_of(graph.nodes["uid-b"])
+
+
+def test_finalizers_take_effect_once_and_only_in_a_deletion(graph):
+    both = ("orphan", "foregroundDeletion")
+    see(graph, "child", reference("owner"))
+    assert see(graph, "owner", finalizers=both) == []
+    assert see(graph, "owner", deleting=True) == []
+    assert see(graph, "owner", finalizers=both, deleting=True) == ["uid-owner"]
+    assert see(graph, "owner", finalizers=both, deleting=True) == []
+
+
+def test_nothing_is_remembered_about_an_object_that_no_other_refers_to(graph):
+    for name in ("a", "b", "c"):
+        see(graph, name, reference("owner"))
+    graph.mark_object_absent(graph.resolve_reference(reference("a", kind="Secret"), "default"))
+    graph.reset_to_virtual_node("uid-a")
+    graph.observe_deletion("uid-b")
+    assert set(graph.nodes) == {"uid-c", "uid-owner"}
+    graph.mark_object_absent(graph.nodes["uid-owner"].identity)
+    assert list(graph.nodes) == ["uid-c"]
+    assert [each.name for each in graph.absent] == ["owner"]

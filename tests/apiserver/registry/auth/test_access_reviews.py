@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.authorization_v1 import (
@@ -235,3 +236,33 @@ async def test_a_denial_is_told_apart():
     ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
     status = (await reviews[row.group, row.plural].create(ctx, about("jane"))).object.status
     assert (status.allowed, status.denied, status.reason) == (False, True, "no list")
+
+
+FIELD = FieldSelectorRequirement(key="no label key", operator="In", values=("b",))
+
+
+@pytest.mark.parametrize(
+    ("selector", "is_ignored"),
+    [
+        (FieldSelectorAttributes(raw_selector="a=b"), False),
+        (FieldSelectorAttributes(requirements=(FIELD,)), False),
+        (FieldSelectorAttributes(requirements=(replace(FIELD, operator="Future"),)), True),
+        (FieldSelectorAttributes(requirements=(replace(FIELD, values=("b", "c")),)), True),
+    ],
+)
+async def test_a_valid_field_selector_is_ignored_if_no_request_could_have_it(ask, selector, is_ignored):
+    assert bool((await ask(narrowed(field_selector=selector))).status.evaluation_error) is is_ignored
+
+
+async def test_an_empty_label_key_is_invalid_rather_than_required(ask):
+    with pytest.raises(ApiError, match=r"key: Invalid value") as caught:
+        await ask(narrowed(label_selector=LabelSelectorAttributes(requirements=(replace(IN, key=""),))))
+    assert "Required value" not in caught.value.message
+
+
+async def test_a_review_of_a_path_needs_no_gate_for_selectors(policy):
+    row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
+    handler = build_access_review_handlers(policy, policy, offload=offload)[row.group, row.plural]
+    ctx = Context(JANE, row, 0.0, SeededRandom(1), features=EnabledFeatureGates())
+    review = about("jane", resource=None, path=HEALTH)
+    assert await handler.validate_body(ctx, review) == review

@@ -18,7 +18,7 @@ from kube.api.types.rbac_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authorization.interface import UnionAuthorizer
+from kube.apiserver.authorization.interface import DENY_ALL, UnionAuthorizer
 from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.escalation import (
     EscalationGuard,
@@ -195,3 +195,20 @@ def test_every_rule_covers_itself_and_no_less_when_joined(rule, other):
     assert find_uncovered_rules([rule], [rule]) == []
     assert len(find_uncovered_rules([rule, other], [other])) == 0
     assert find_uncovered_rules([], [rule]) != []
+
+
+def test_a_path_covers_itself():
+    health = PolicyRule(verbs=("get",), non_resource_urls=("/healthz",))
+    assert find_uncovered_rules([health], [health]) == []
+
+
+async def test_a_user_with_all_rights_may_aggregate_even_if_escalation_is_denied(context):
+    everything = PolicyRule(verbs=("*",), api_groups=("*",), resources=("*",), non_resource_urls=("*",))
+    checker = EscalationGuard(DENY_ALL, RbacPolicy(grant("all", everything)))
+    ctx = context("clusterroles", GROUP, user=EVE)
+    await checker.confirm_no_escalation(ctx, ClusterRole(aggregation_rule=AggregationRule()), {})
+
+
+async def test_an_unreadable_role_is_not_reported_as_missing(store, as_eve):
+    await store.put(b"/registry/roles/default/r", b"garbage")
+    await refused(as_eve("create", binding("Role", "r")), 500)
