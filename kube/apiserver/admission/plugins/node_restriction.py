@@ -58,6 +58,7 @@ class NodeRestriction:
         self._authorizer = authorizer
         self._pods = CachedObjectReader(stores["", "pods"])
         self._nodes = CachedObjectReader(stores["", "nodes"])
+        self._accounts = CachedObjectReader(stores["", "serviceaccounts"])
         self._claims = CachedObjectReader(stores["", "persistentvolumeclaims"])
         self._volumes = CachedObjectReader(stores["", "persistentvolumes"])
         self._drivers = CachedObjectReader(stores["storage.k8s.io", "csidrivers"])
@@ -230,11 +231,31 @@ class NodeRestriction:
             asked, real = quote(spec.service_account_name), quote(pod.spec.service_account_name)
             why = f"contains serviceAccountName ({asked}) that differs from running pod ({real})"
             raise forbidden_error(ctx, f"PodCertificateRequest for pod {quote(where)} {why}")
+        await self._check_pod_certificate_uids(ctx, pod)
         if not _has_volume_for_signer(pod, spec.signer_name) and not await self._is_authorized_for_signer(
             ctx
         ):
             why = f"does not mount a podCertificate projected volume for signer {quote(spec.signer_name)}"
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
+
+    async def _check_pod_certificate_uids(self, ctx: AdmissionContext, pod: Pod) -> None:
+        """Signers trust these UIDs. A mismatch raises ApiError (500) rather than 403, as upstream, because a
+        stale cache can cause it and a retry may succeed.
+        """
+        spec = ctx.object.spec
+        node = await self._nodes.get_or_raise_not_found("", spec.node_name)
+        account = await self._accounts.get_or_raise_not_found(ctx.namespace, spec.service_account_name)
+        for kind, asked, real in (
+            ("node", spec.node_uid, node.metadata.uid),
+            ("pod", spec.pod_uid, pod.metadata.uid),
+            ("service account", spec.service_account_uid, account.metadata.uid),
+        ):
+            if asked != real:
+                where = quote(f"{ctx.namespace}/{spec.pod_name}")
+                why = (
+                    f"names {kind} UID {quote(asked)}, which differs from the running {kind} ({quote(real)})"
+                )
+                raise ApiError(500, "", f"PodCertificateRequest for pod {where} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
         """Returns whether the node has permission to use this signer for pods without a matching
