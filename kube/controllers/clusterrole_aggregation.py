@@ -80,7 +80,7 @@ class ClusterRoleAggregationController:
 
     async def reconcile(self, key: str) -> Result:
         role = self._roles.get("", key)
-        if role is None or role.aggregation_rule is None:
+        if role is None:
             return Result()
         rules = aggregate_rules(role, self._roles)
         if rules != role.rules:

@@ -60,20 +60,18 @@ def find_excess_terminated_pods(pods: Iterable[Pod], threshold: int) -> Sequence
     return heapq.nsmallest(len(ended) - threshold, ended, key=deletion_sort_key)
 
 
-def find_unscheduled_deleted_pods(pods: Iterable[Pod]) -> Sequence[Pod]:
-    return [pod for pod in pods if pod.metadata.deletion_timestamp is not None and not pod.spec.node_name]
+def find_unscheduled_deleted_pods(terminating: Iterable[Pod]) -> Sequence[Pod]:
+    return [pod for pod in terminating if not pod.spec.node_name]
 
 
-def find_out_of_service_pods(pods: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
+def find_out_of_service_pods(terminating: Iterable[Pod], nodes: Iterable[Node]) -> Sequence[Pod]:
     """Returns the terminating pods on nodes that are not ready and have the out-of-service taint."""
     names = {
         node.metadata.name
         for node in nodes
         if any(taint.key == OUT_OF_SERVICE for taint in node.spec.taints) and not is_node_ready(node)
     }
-    return [
-        pod for pod in pods if pod.spec.node_name in names and pod.metadata.deletion_timestamp is not None
-    ]
+    return [pod for pod in terminating if pod.spec.node_name in names]
 
 
 class PodGarbageCollector:

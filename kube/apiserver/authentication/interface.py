@@ -58,7 +58,7 @@ class Credentials(Struct, frozen=True):
         return rest.partition(" ")[0] if scheme.lower() == "bearer" else ""
 
     def warn_if_token_ignored(self) -> None:
-        if self.authorization[:8].lower() == "bearer  " and not self.bearer_token:
+        if self.authorization[:8].lower() == "bearer  ":
             self.warnings.append(
                 "the provided Authorization header contains extra space before the bearer token, and is ignored"
             )

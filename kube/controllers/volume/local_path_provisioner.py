@@ -62,16 +62,12 @@ support them.
 """
 
 
-def should_provision(claim: PersistentVolumeClaim, storage_class: StorageClass | None) -> bool:
+def should_provision(claim: PersistentVolumeClaim, storage_class: StorageClass) -> bool:
     """Returns whether the PVC is waiting for this provisioner. With WaitForFirstConsumer, the scheduler must
     have selected a node.
     """
     annotations = claim.metadata.annotations
-    if (
-        annotations.get(STORAGE_PROVISIONER) not in PROVISIONERS
-        or claim.spec.volume_name
-        or storage_class is None
-    ):
+    if annotations.get(STORAGE_PROVISIONER) not in PROVISIONERS or claim.spec.volume_name:
         return False
     return storage_class.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER or bool(
         annotations.get(SELECTED_NODE)

@@ -139,7 +139,7 @@ class NodeRestriction:
 
     async def _check_token_request(self, ctx: AdmissionContext, node: str) -> None:
         """Requires that the token is bound to a pod on this node."""
-        if ctx.operation != "CREATE" or ctx.subresource != "token":
+        if ctx.subresource != "token":
             return
         spec = ctx.object.spec
         bound = spec.bound_object_ref
