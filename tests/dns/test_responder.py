@@ -1,5 +1,6 @@
 """Queries and answers as bytes, with a zone of a few Services and an upstream server on this host."""
 
+import asyncio
 import random
 
 import dns.flags
@@ -140,3 +141,25 @@ async def test_random_bytes_never_raise(world):
         for _ in range(chance.randrange(1, 4)):
             wire[chance.randrange(2, len(wire))] = chance.randrange(256)
         assert isinstance(await world.respond(bytes(wire)), bytes)
+
+
+async def test_a_query_without_a_question_is_malformed(world):
+    answer = dns.message.from_wire(await world.respond(dns.message.Message().to_wire()))
+    assert answer.rcode() == dns.rcode.FORMERR
+
+
+async def test_a_connection_is_closed_if_its_query_gets_no_response(upstream):
+    upstream.is_silent = True
+    reader, writer = await asyncio.open_connection(*upstream.address)
+    writer.write(dns.message.make_query("www.example.com", "A").to_wire(prepend_length=True))
+    received = await reader.read(1)
+    writer.close()
+    await writer.wait_closed()
+    assert received == b""
+
+
+@pytest.mark.parametrize(("protocol", "seconds"), [("udp", 0.2), ("tcp", 2)])
+async def test_a_response_with_another_id_is_not_believed(world, upstream, monkeypatch, protocol, seconds):
+    monkeypatch.setattr(forwarder, "SERVER_SECONDS", seconds)
+    upstream.wrong_id_over = protocol
+    assert (await ask(world, "long.example.com", "TXT")).rcode() == dns.rcode.SERVFAIL

@@ -114,6 +114,9 @@ def ask(zone, name, kind):
         ("1.0.96.10.in-addr.arpa", "PTR", [(f"web.{NS}",)]),
         ("7.0.244.10.in-addr.arpa", "PTR", [(f"db-0.db.{NS}",)]),
         ("1.0.0.0" + ".0" * 24 + ".0.0.d.f.ip6.arpa", "PTR", [(f"web.{NS}",)]),
+        ("1.0.96.10.in-addr.arpa", "A", None),
+        (f"web.{NS}", "PTR", []),
+        (f"loop.{NS}", "CNAME", [(f"loop.{NS}",)]),
         ("9.9.9.10.in-addr.arpa", "PTR", None),
         ("dns-version.cluster.local", "TXT", [("1.1.0",)]),
         ("dns-version.cluster.local", "A", []),
@@ -184,3 +187,17 @@ def test_an_address_keeps_its_name_when_another_service_had_it_before(index):
     index.on_service_changed(None, service("new", "10.96.0.1"))
     index.on_service_changed(old, None)
     assert index.reverse_lookup("10.96.0.1") == ["new.shop"]
+
+
+def test_an_external_name_counts_only_for_that_type_and_hides_old_endpoints(index):
+    index.on_service_changed(None, service("inside", "10.96.0.2", external_name="www.example.com"))
+    index.endpoint_slice_changed(None, endpoint_slice("outside", ("10.244.0.40", "old", True)))
+    assert ask(Zone(index), f"inside.{NS}", "A") == [("10.96.0.2",)]
+    assert ask(Zone(index), f"old.outside.{NS}", "A") == "NXDOMAIN"
+
+
+def test_an_endpoint_keeps_its_name_when_it_leaves_another_service(index):
+    other = endpoint_slice("other", ("10.244.0.7", None, True))
+    for old, new in ((None, other), (other, None), (other, None)):
+        index.endpoint_slice_changed(old, new)
+    assert index.reverse_lookup("10.244.0.7") == ["db-0.db.shop"]

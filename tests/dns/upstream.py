@@ -17,6 +17,7 @@ class Upstream:
     def __init__(self):
         self.asked = []
         self.is_silent = False
+        self.wrong_id_over = ""
         self._server = DnsServer(self._respond)
 
     async def __aenter__(self):
@@ -35,6 +36,8 @@ class Upstream:
         self.asked.append((*key, "tcp" if by_tcp else "udp"))
         if self.is_silent:
             return b""
+        if self.wrong_id_over == self.asked[-1][-1]:
+            answer.id ^= 1
         if key in RECORDS:
             answer.answer.append(dns.rrset.from_text_list(question.name, 300, "IN", key[1], RECORDS[key]))
         else:

@@ -9,6 +9,7 @@ from kube.api.types.core_v1 import Node, NodeCondition, NodeStatus
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.endpointslice.reconciler import CONTROLLER, MANAGED_BY, SERVICE_NAME, new_slice
+from kube.controllers.endpointslice.topology import compute_zone_shares
 from tests.variants import vary
 
 KEY, CREATE = "default/web", "create endpointslices"
@@ -90,3 +91,31 @@ async def test_the_consistency_check_reports_only_state_that_is_stale():
     assert list(stepper.controller.differences()) == []
     stepper.remove(service())
     assert list(stepper.controller.differences()) == [f"{KEY} was deleted but is still tracked"]
+
+
+async def test_a_pod_needs_all_labels_of_the_selector():
+    pods = [pod(key, labels={key: "1"}) for key in "ab"]
+    assert (
+        await sync(Stepper("endpointslice", service(selector={"a": "1", "b": "1"}), EMPTY, node(), *pods))
+        == ""
+    )
+
+
+async def test_the_slice_of_an_earlier_service_is_replaced_rather_than_filled():
+    earlier = vary(EMPTY, metadata={"owner_references": ()})
+    assert (
+        await sync(Stepper("endpointslice", service(), earlier)) == f"{CREATE}, delete endpointslices/web-1"
+    )
+
+
+@pytest.mark.parametrize(
+    ("other", "shares"),
+    [
+        (None, {"a": 1}),
+        (vary(node("b"), status={"conditions": ()}), {"a": 1}),
+        (node(""), {}),
+        (vary(node("b"), status={"allocatable": {}}), {}),
+    ],
+)
+def test_zones_have_shares_only_if_each_ready_node_has_a_zone_and_cpu(other, shares):
+    assert compute_zone_shares([node(), other]) == shares

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from services import pod, service, terminating
 
-from kube.api.types.core_v1 import Node, ServicePort
+from kube.api.types.core_v1 import Node, PodCondition, ServicePort
 from kube.api.types.discovery_v1 import EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
@@ -24,6 +24,7 @@ from kube.controllers.endpointslice.membership import (
     pod_change_affects_endpoints,
     should_pod_be_in_endpoints,
 )
+from tests.variants import vary
 
 NODE = Node(metadata=ObjectMeta(name="node", labels={"topology.kubernetes.io/zone": "z1"}))
 
@@ -182,3 +183,19 @@ def test_trigger_times():
     assert times.compute_trigger_time("k", web, later) == "2026-01-01T00:00:07Z"
     times.forget("k")
     assert times.compute_trigger_time("k", web, later) == "2026-01-01T00:00:00Z"
+
+
+def test_a_missing_ip_belongs_to_no_family():
+    assert get_pod_addresses(pod("a", ""), "IPv4") == ()
+    assert get_service_ip_families(service(cluster_ip="", ip_families=())) == ("IPv4", "IPv6")
+
+
+def test_only_readiness_has_a_trigger_time():
+    tracker = TriggerTimeTracker()
+    tracker.compute_trigger_time("web", service(), [])
+    tracker.mark_trigger_time_written("web")
+    scheduled = PodCondition(type="PodScheduled", last_transition_time="2026-01-01T00:00:00Z")
+    assert (
+        tracker.compute_trigger_time("web", service(), [vary(pod("a"), status={"conditions": (scheduled,)})])
+        == ""
+    )

@@ -19,6 +19,7 @@ from kube.controllers.endpointslice.reconciler import (
     plan_slices,
     with_trigger_time,
 )
+from tests.variants import vary
 
 WEB = service()
 PORTS = (EndpointPort(name="http", port=8080, protocol="TCP"),)
@@ -166,3 +167,8 @@ def test_trigger_time_is_said_or_taken_back():
     said = with_trigger_time(made, "2026-01-01T00:00:00Z")
     assert said.metadata.annotations == {TRIGGER_TIME: "2026-01-01T00:00:00Z"}
     assert with_trigger_time(said, "").metadata.annotations == {}
+
+
+def test_only_the_cluster_ip_decides_the_headless_label():
+    assert HEADLESS in build_endpoint_slice_labels(service(cluster_ip=""))
+    assert HEADLESS not in build_endpoint_slice_labels(vary(WEB, metadata={"labels": {HEADLESS: ""}}))

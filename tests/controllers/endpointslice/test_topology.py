@@ -7,6 +7,7 @@ import pytest
 from kube import Cluster
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions
 from kube.controllers.endpointslice.topology import HINTS_ENABLED, assign_zone_hints
+from tests.variants import vary
 
 EVEN = {"a": 1 / 3, "b": 1 / 3, "c": 1 / 3}
 MANIFEST = """
@@ -43,6 +44,8 @@ def endpoints_in(zones):
         ("aaa", EVEN, {"ab": 1, "ac": 1}),
         ("aaaabc", EVEN, {"ab": 1, "ac": 1}),
         ("aaabbcc", EVEN, {}),
+        ("a" * 12 + "b" * 8, {"a": 0.57, "b": 0.43}, {}),
+        ("abcd" * 10, {"a": 0.22, "b": 0.26, "c": 0.26, "d": 0.26}, {}),
         ("aabb", {"a": 0.75, "b": 0.25}, {"ba": 1}),
     ],
 )
@@ -94,3 +97,9 @@ async def test_hints_follow_the_annotation_and_the_nodes():
         assert await read_hints() == [None] * 3
         messages = [each.message for each in await client.list("events")]
         assert "Topology Aware Hints has been disabled, addressType: IPv4" in messages
+
+
+def test_an_endpoint_that_is_not_ready_serves_no_zone():
+    *ready, last = endpoints_in("abca")
+    endpoints, _ = assign_zone_hints([*ready, vary(last, conditions={"ready": False})], EVEN)
+    assert [bool(each.hints) for each in endpoints] == [True, True, True, False]
