@@ -36,14 +36,13 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
     are unscheduled, pending, not ready, cheap to delete, on a node with many related pods, recently ready,
     often restarted or recently created.
     """
-    ready_since = pod_ready_since(pod)
     return (
         bool(pod.spec.node_name),
         _PHASES.get(pod.status.phase, 0),
-        ready_since is not None,
+        is_pod_ready(pod),
         deletion_cost(pod.metadata.annotations) or 0,
         -neighbours,
-        log2_age(ready_since, now),
+        log2_age(pod_ready_since(pod), now),
         -max_container_restarts(pod),
         log2_age(pod.metadata.creation_timestamp, now),
         pod.metadata.uid,

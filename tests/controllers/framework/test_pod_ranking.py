@@ -4,6 +4,7 @@ from objects import meta
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec, PodStatus
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.framework.pod_ranking import log2_age, pods_to_delete
+from tests.variants import vary
 
 NOW = 1_700_000_000.0
 
@@ -28,6 +29,7 @@ def pod(name, *, node="n1", phase="Running", ready=None, created=NOW - 10_000, c
 
 
 READY = NOW - 5000
+UNDATED = vary(pod("a"), status={"conditions": (PodCondition(type="Ready", status="True"),)})
 
 
 @pytest.mark.parametrize(
@@ -37,6 +39,7 @@ READY = NOW - 5000
         pytest.param(pod("z", phase="Pending"), pod("a", phase="Unknown"), id="pending"),
         pytest.param(pod("z", phase="Unknown"), pod("a"), id="unknown"),
         pytest.param(pod("z"), pod("a", ready=READY), id="not-ready"),
+        pytest.param(pod("z"), UNDATED, id="ready-without-a-time"),
         pytest.param(pod("z", ready=READY, cost=-5), pod("a", ready=READY), id="cheap"),
         pytest.param(pod("z", ready=NOW - 10), pod("a", ready=READY), id="ready-lately"),
         pytest.param(pod("z", ready=READY, restarts=3), pod("a", ready=READY), id="restarted"),
