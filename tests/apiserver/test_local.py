@@ -1,6 +1,7 @@
 """Callers in the same process pass objects by reference. Everything else is as over HTTP."""
 
 import asyncio
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,6 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.serializer import decode, encode
 from kube.apiserver.local import LocalTransport, field_manager_for_user
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.client.interface import ObjectList, Request, RequestOptions
 
 
@@ -138,3 +140,20 @@ async def test_errors_are_the_servers(server, request_):
 )
 def test_writers_have_the_field_manager_of_their_program(user, manager):
     assert field_manager_for_user(user) == manager
+
+
+@pytest.mark.parametrize("verb", ["call", "watch"])
+async def test_the_server_does_not_work_as_part_of_the_calling_container(server, request_, monkeypatch, verb):
+    """Killing the container would otherwise stop the server in the middle of a request."""
+    processes, serve = [], getattr(server.verbs, verb)
+
+    def record_process(*arguments):
+        processes.append(CURRENT_PROCESS.get())
+        return serve(*arguments)
+
+    monkeypatch.setattr(server.verbs, verb, record_process)
+    arguments = (request_("list"),) if verb == "call" else (request_("watch"), Receiver())
+    token = CURRENT_PROCESS.set(SimpleNamespace(has_ended=False))
+    await getattr(server.client, verb)(*arguments)
+    CURRENT_PROCESS.reset(token)
+    assert processes == [None]

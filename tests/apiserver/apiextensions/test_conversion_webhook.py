@@ -196,3 +196,13 @@ async def test_a_wrong_answer_is_an_error_with_the_webhook_in_it(custom, webhook
     assert error.value.message.startswith("conversion webhook for example.com/v1, Kind=Widget")
     assert message in error.value.message
     assert (await custom.call("get", "a"))["spec"] == {"size": 1}
+
+
+async def test_another_kind_in_the_group_is_not_taken_for_a_version(custom):
+    other = definition() | {"metadata": {"name": "zippers.example.com"}}
+    other["spec"]["names"] = {"plural": "zippers", "kind": "Zipper"}
+    await custom.create_definition(other)
+    await custom.create("a", {"spec": {"size": 1}}, field_manager="one")
+    written = await custom.merge("a", {"spec": {"length": 2}}, version="v2", field_manager="two")
+    owned = {each["manager"]: each["fieldsV1"]["f:spec"] for each in written["metadata"]["managedFields"]}
+    assert owned == {"one": {}, "two": {"f:length": {}}}

@@ -2,12 +2,14 @@
 
 import asyncio
 import json
+from functools import partial
 
 import pytest
 from msgspec.structs import replace
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.managedfields.manager import FieldManager
 from kube.client.interface import Patch
 from tests.apiserver.apiextensions.conftest import definition
 
@@ -220,3 +222,35 @@ async def test_scaling_in_another_version_takes_over_the_replica_count(custom):
     error = await refusal(apply_size(custom, 1, "v1", "author"))
     assert error.code == 409
     assert '"scaler"' in error.message
+
+
+async def test_other_versions_need_no_scale_subresource(custom):
+    paths = {"specReplicasPath": ".spec.size", "statusReplicasPath": ".status.size"}
+    tree = definition(fields(spec=fields(size=NUMBER)), subresources={"scale": paths})
+    versions = tree["spec"]["versions"]
+    for name, subresources in (("v2", None), ("v3", {"status": {}})):
+        versions.append({**versions[0], "name": name, "storage": False, "subresources": subresources})
+    await custom.create_definition(tree)
+    await apply_size(custom, 1, "v2", "author")
+    await custom.merge("w", {"spec": {"replicas": 3}}, subresource="scale")
+    assert (await custom.call("get", "w"))["spec"] == {"size": 3}
+
+
+async def test_a_write_takes_over_all_of_a_map_that_has_become_atomic(custom):
+    made = await custom.create_definition(definition(fields(spec=fields(size=NUMBER, colour=TEXT))))
+    await apply_size(custom, 1, "v1", "author")
+    served = partial(custom.api.table.get, "example.com", "v1", "widgets")
+    before, path = served(), "/spec/versions/0/schema/openAPIV3Schema/properties/spec/x-kubernetes-map-type"
+    await custom.typed.patch(
+        CustomResourceDefinition, made.metadata.name, [{"op": "add", "path": path, "value": "atomic"}]
+    )
+    await custom.until(made.metadata.name, lambda _: served() is not before)
+    written = await custom.merge("w", {"spec": {"colour": "red"}}, field_manager="painter")
+    assert [each["manager"] for each in written["metadata"]["managedFields"]] == ["painter"]
+
+
+async def test_an_ordinary_patch_does_not_need_the_general_algorithm_for_managed_fields(custom, monkeypatch):
+    await custom.define(fields(spec=fields(size=NUMBER)))
+    await custom.create("w", {"spec": {"size": 1}})
+    monkeypatch.delattr(FieldManager, "update")
+    assert (await custom.merge("w", {"spec": {"size": 2}}))["spec"] == {"size": 2}

@@ -176,3 +176,9 @@ def test_a_binding_gets_its_labels_back_but_cannot_become_a_role():
     assert reconcile(vary(binding, metadata={"labels": {}}), binding) == binding
     with pytest.raises(TypeError, match="cannot become a ClusterRole"):
         reconcile(binding, BY_NAME["ClusterRole", "", "cluster-admin"])
+
+
+def test_the_scheduler_reads_pod_groups_only_where_they_are_served():
+    asked = Attributes(user=SCHEDULER, verb="get", api_group="scheduling.k8s.io", resource="podgroups")
+    assert POLICY.authorize(asked).decision is Decision.NO_OPINION
+    assert RbacPolicy(default_rbac_objects(has_gangs=True)).authorize(asked).decision is Decision.ALLOW

@@ -16,12 +16,14 @@ from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.managedfields.compare import compare_objects
 from kube.apimachinery.managedfields.diff import UnusualChangeError, diff_objects
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, encode_field_tree, encode_fields_v1
+from kube.apimachinery.managedfields.manager import FieldManager
 from kube.apimachinery.managedfields.schema import DEDUCED
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.rest import Registry
+from tests.variants import vary
 
 TYPES = ("PodScheduled", "Initialized", "Ready")
 
@@ -265,3 +267,38 @@ def test_only_the_last_of_two_entries_of_one_manager_is_kept():
     entries = first.metadata.managed_fields + last.metadata.managed_fields
     pod = v.Pod(metadata=ObjectMeta(labels={"x": "", "y": ""}, managed_fields=entries))
     assert tracker.record_write(pod, pod, "b", 1).metadata.managed_fields == entries[1:]
+
+
+def test_the_oldest_of_more_than_ten_updaters_are_merged():
+    tracker, pod = fields(subresource=""), None
+    for number in range(11):
+        labels = dict.fromkeys(map(str, range(number + 1)), "")
+        pod = tracker.record_write(pod, v.Pod(metadata=ObjectMeta(labels=labels)), str(number), number)
+    assert {each.manager for each in pod.metadata.managed_fields} == {
+        "ancient-changes",
+        *map(str, range(2, 11)),
+    }
+
+
+@pytest.mark.parametrize(
+    ("kind", "subresource", "changes"),
+    [
+        (v.Node, "status", {"spec": {"unschedulable": True}}),
+        (v.Namespace, "finalize", {"status": {"phase": "Active"}}),
+        (v.Pod, "resize", {"spec": {"node_name": "n"}}),
+    ],
+)
+def test_a_write_owns_nothing_that_its_subresource_cannot_change(kind, subresource, changes):
+    old = fields("v1", kind.__name__, "").record_write(
+        None, kind(metadata=ObjectMeta(labels={"a": ""})), "a", 0
+    )
+    new = fields("v1", kind.__name__, subresource).record_write(old, vary(old, **changes), "b", 1)
+    assert new.metadata.managed_fields == old.metadata.managed_fields
+
+
+def test_ordinary_writes_of_several_managers_do_not_need_the_general_algorithm(monkeypatch):
+    monkeypatch.delattr(FieldManager, "update")
+    tracker, pod = fields(subresource=""), None
+    for keys in ("a", "ab", "abc"):
+        pod = tracker.record_write(pod, v.Pod(metadata=ObjectMeta(labels=dict.fromkeys(keys, ""))), keys, 0)
+    assert len(pod.metadata.managed_fields) == 3

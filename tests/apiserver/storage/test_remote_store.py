@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kube import open_store
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apiserver.storage.errors import KeyNotFoundError, WriteConflictError
+from kube.apiserver.storage.errors import KeyExistsError, KeyNotFoundError, WriteConflictError
 from kube.apiserver.storage.interface import update_with_retry
 from kube.store.errors import RequestTimeoutError
 
@@ -18,6 +18,14 @@ async def store():
     async with AsyncExitStack() as stack:
         server = await stack.enter_async_context(open_store(etcd_listen=("127.0.0.1", 0)))
         yield await stack.enter_async_context(open_store(f"etcd://127.0.0.1:{server.etcd_address[1]}"))
+
+
+@pytest.fixture
+async def cacher(make_cacher, tasks):
+    """It waits long enough for the network of a busy machine."""
+    cacher = make_cacher(tasks, {}, wait_seconds=60)
+    yield cacher
+    cacher.close()
 
 
 @pytest.fixture
@@ -76,3 +84,33 @@ async def test_a_write_whose_response_is_lost_is_not_repeated(store, etcd3, cach
     store.optimistic_put = lose_response
     with pytest.raises(RequestTimeoutError):
         await update_with_retry(etcd3.begin_update(cached.key), with_data(v="new"))
+
+
+async def test_the_cache_gets_the_writes_of_others_while_an_own_write_has_failed(
+    cacher, etcd3, cached, config_map
+):
+    await cacher.start()
+    with pytest.raises(KeyExistsError):
+        await cacher.create(cached.key, config_map("a"))
+    await etcd3.delete(cached.key)
+    created = await etcd3.create(cached.key, config_map("a", v="theirs"))
+    assert (await cacher.get(cached.key, str(created.revision))).object.data == {"v": "theirs"}
+
+
+async def test_a_large_value_is_not_kept_for_its_watch_event(cacher, key, config_map):
+    await cacher.start()
+    created = await cacher.create(key("a"), config_map("a", v="x" * 20_000))
+    assert await cacher.get(key("a"), str(created.revision)) is not created
+
+
+async def test_a_current_cache_causes_no_conflict(etcd3, cached):
+    assert await etcd3.begin_update(cached.key).write(cached.object) is cached
+    assert await etcd3.begin_update(cached.key).delete()
+
+
+async def test_an_object_from_the_store_is_not_read_again(store, etcd3, cached):
+    etcd3.peek = {}.get
+    update = etcd3.begin_update(cached.key)
+    await update.read()
+    store.range = None
+    assert (await update.write(cached.object)).revision == cached.revision

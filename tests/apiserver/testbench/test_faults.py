@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from functools import partial
 from typing import Any
 
 import pytest
@@ -193,3 +194,33 @@ async def test_a_refusal_is_a_forbidden_error_in_process_too(cluster: Cluster) -
 def test_a_cluster_without_a_test_bench_says_so_instead_of_showing_an_empty_log() -> None:
     with pytest.raises(RuntimeError, match="test_bench=False"):
         _ = Cluster(test_bench=False).requests
+
+
+async def test_faults_between_pods_need_programs(cluster: Cluster) -> None:
+    with pytest.raises(RuntimeError, match="pass programs="):
+        cluster.faults.partition("app=web")
+
+
+@pytest.mark.parametrize(
+    ("verb", "resource", "is_limited"),
+    [("list", "secrets", True), ("list", "leases", False), ("get", "secrets", False)],
+)
+def test_a_role_warns_if_a_program_lists_everywhere_but_writes_in_one_namespace(
+    verb: str, resource: str, is_limited: bool
+) -> None:
+    log = RequestLog()
+    request = partial(LoggedRequest, user="u", agent="a", group="", name="", status=200)
+    log.add(request(verb=verb, resource="nodes", namespace=""))
+    log.add(request(verb="update", resource=resource, namespace="shop"))
+    assert ("the Roles below apply only in: shop." in log.role()) is is_limited
+    assert log.role().startswith("#") is is_limited
+
+
+async def test_a_partition_may_be_healed_before_its_block_ends() -> None:
+    async def program(_: object) -> None:
+        pass
+
+    async with Cluster(nodes=1, controllers=(), programs={"web": program}) as cluster:
+        with cluster.faults.partition("test"):
+            cluster.faults.heal()
+        assert list(cluster.faults) == []
