@@ -30,7 +30,7 @@ NAMESPACE_TERMINATING = forbidden("objects", "any", "no").with_causes(
 
 
 class Stepper:
-    def __init__(self, controller, *cached, responses=None):
+    def __init__(self, controller, *cached, responses=None, resources=None):
         """``controller`` is a name or a factory. ``responses`` maps a request, such as ``get pods/web``, to an object
         or an error, which is used once. Otherwise reads return the cached objects, and writes succeed without effect.
         """
@@ -39,7 +39,7 @@ class Stepper:
         self.written = None
         """The object or patch of the latest write."""
         self._actions = []
-        self._client = TypedClient(self)
+        self._client = TypedClient(self, resources=resources)
         self._caches = defaultdict(Indexer)
         self._handlers = defaultdict(list)
         environment = SimpleNamespace(

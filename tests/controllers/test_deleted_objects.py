@@ -10,7 +10,6 @@ from stepping import Stepper
         "clusterrole-aggregation",
         "csrapproving",
         "csrcleaner",
-        "csrsigning",
         "endpoint",
         "endpointslice",
         "endpointslicemirroring",

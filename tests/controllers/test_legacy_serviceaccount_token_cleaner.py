@@ -46,6 +46,7 @@ def secret(created=OLD, uid="1", **labels):
         (secret(used="2025-06-15"), ACCOUNT, (), "keep"),
         (secret(used="2025-06-14"), ACCOUNT, (), "mark"),
         (secret(used="yesterday"), ACCOUNT, (), "keep"),
+        (secret(used="1.6.2025"), ACCOUNT, (), "keep"),
         (secret(), None, (), "keep"),
         (secret(uid="2"), ACCOUNT, (), "keep"),
         (secret(), replace(ACCOUNT, secrets=()), (), "keep"),

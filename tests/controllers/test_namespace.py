@@ -9,7 +9,7 @@ from running import gone, held, namespace, start
 from services import terminating
 from stepping import FAILURE, Stepper
 
-from kube.api.resources import build_builtin_resource_table
+from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.api.types.core_v1 import (
     ConfigMap,
@@ -21,6 +21,7 @@ from kube.api.types.core_v1 import (
     Pod,
     PodSpec,
     PodStatus,
+    Secret,
 )
 from kube.apimachinery.errors import ApiError, conflict
 from kube.apimachinery.meta.accessor import find_condition
@@ -332,3 +333,18 @@ async def test_only_the_deletion_of_an_awaited_pod_enqueues_its_namespace():
 @pytest.mark.parametrize(("left", "estimate"), [(pod(), 30), (pod(finalizers=("a.io/b",)), 0)])
 def test_an_object_with_time_or_finalizers_left_is_not_overdue(left, estimate):
     assert summarize_remaining_objects(PODS, "doomed", [left], estimate).overdue == ()
+
+
+async def test_other_objects_stay_for_as_long_as_a_pod_does():
+    stepper = Stepper(NamespaceController, DOOMED, pod(), Secret(metadata=pod().metadata))
+    assert "secrets" not in await stepper.reconcile("doomed")
+
+
+async def test_each_resource_is_listed_once_if_it_can_be_deleted():
+    resources = ResourceTable(
+        [replace(each, verbs=("list",)) if each == DEPLOYMENTS else each for each in TABLE]
+    )
+    actions = (await Stepper(NamespaceController, DOOMED, resources=resources).reconcile("doomed")).split(
+        ", "
+    )
+    assert (actions.count("list pods"), actions.count("list deployments")) == (1, 0)

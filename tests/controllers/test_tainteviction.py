@@ -2,7 +2,7 @@
 
 import pytest
 from services import pod, terminating
-from stepping import Stepper
+from stepping import NOT_FOUND, Stepper
 
 from kube.api.types.core_v1 import Node, Taint, Toleration
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -72,3 +72,8 @@ def test_only_changes_of_taints_and_tolerations_enqueue_a_pod():
     assert stepper.put(vary(TAINTED, spec={"unschedulable": True})) == []
     assert stepper.put(pod("web", ready=False)) == []
     assert stepper.put(tolerating(60)) == [KEY]
+
+
+async def test_a_pod_that_is_already_gone_is_not_deleted():
+    stepper = Stepper("taint-eviction", TAINTED, pod("web"), responses={"patch pods/web/status": NOT_FOUND})
+    assert "delete" not in await stepper.reconcile(KEY)

@@ -86,7 +86,7 @@ async def test_a_request_without_an_answer_goes_after_a_day(cluster):
 )
 async def test_an_expired_certificate_counts_only_with_a_dated_approval(kind, updated, actions):
     condition = CertificateSigningRequestCondition(type=kind, status="True", last_update_time=updated)
-    expired = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
+    expired = CertificateAuthority.create(1e9, SeededRandom(1)).issue_client_cert("a", (), 1e9).certificate
     status = CertificateSigningRequestStatus(conditions=(condition,), certificate=expired)
     request = CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)
     assert await Stepper("csrcleaner", request).reconcile("a") == actions

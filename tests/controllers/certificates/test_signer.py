@@ -39,3 +39,7 @@ async def test_a_client_certificate_has_no_other_usage(usage, certificate, messa
     await stepper.reconcile("n")
     status = stepper.written.status
     assert (status.certificate, status.conditions[-1].message) == (certificate, message)
+
+
+async def test_a_deleted_request_is_dropped():
+    assert await Stepper(SIGNING).reconcile("n") == ""

@@ -294,3 +294,8 @@ def test_recreate_stops_all_that_run():
 def test_old_pods_running(old, phases, running):
     pods = [Pod(metadata=meta(phase.lower()), status=PodStatus(phase=phase)) for phase in phases]
     assert are_old_pods_running(old, pods) is running
+
+
+def test_the_older_of_two_equal_sets_shrinks_first():
+    steps = plan_scaling(deployment(3, 0), replica_set("new", 2), [replica_set("old", 2, age=1)])
+    assert {each.name: each.replicas for each in steps} == {"old": 1, "new": 2}

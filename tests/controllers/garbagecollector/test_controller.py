@@ -1,9 +1,11 @@
 """The garbage collector deletes an object only if all its owners are certainly gone."""
 
 import pytest
+from msgspec.structs import replace
 from services import terminating
 from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
 
+from kube.api.resources import BUILTIN
 from kube.api.types.core_v1 import ConfigMap, Event, Node
 from kube.controllers.garbagecollector.controller import UnknownOwnerError
 from tests.controllers.garbagecollector.test_graph import meta, reference
@@ -124,3 +126,21 @@ async def test_the_error_for_an_unknown_kind_of_owner_names_it():
 
 def test_events_are_not_collected():
     assert Stepper("garbagecollector").put(Event(metadata=CHILD.metadata)) == []
+
+
+def test_a_resource_that_cannot_be_watched_is_not_collected():
+    collector = Stepper("garbagecollector").controller
+    assert not any(collector.watch_of(replace(each, verbs=("list", "delete"))) for each in BUILTIN)
+
+
+async def test_an_owner_is_looked_up_again_if_its_absence_was_forgotten():
+    stepper = Stepper("garbagecollector", OWNER, CHILD)
+    stepper.remove(OWNER)
+    stepper.controller.graph.absent.clear()
+    assert await stepper.reconcile("uid-child") == f"{GET_OWNER}, {DELETE} Background"
+
+
+async def test_an_owner_whose_kind_is_no_longer_served_is_not_taken_for_deleted():
+    stepper = Stepper("garbagecollector", config_map("child", reference("owner", kind="Widget")))
+    stepper.controller.graph.observe_object("v1", "Widget", meta("owner"))
+    assert await stepper.reconcile("uid-child") == "retry"

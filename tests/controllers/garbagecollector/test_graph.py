@@ -261,3 +261,19 @@ def test_nothing_is_remembered_about_an_object_that_no_other_refers_to(graph):
     graph.mark_object_absent(graph.nodes["uid-owner"].identity)
     assert list(graph.nodes) == ["uid-c"]
     assert [each.name for each in graph.absent] == ["owner"]
+
+
+def test_every_claimed_kind_of_an_owner_is_tried_in_turn(graph):
+    for kind in "ABC":
+        see(graph, kind, reference("owner", kind=kind))
+    for kind in "ABCA":
+        identity = graph.nodes["uid-owner"].identity
+        assert identity.kind == kind
+        graph.mark_object_absent(identity)
+
+
+def test_a_further_owner_leaves_the_earlier_references_as_they_are(graph):
+    see(graph, "a", namespace="other")
+    see(graph, "child", reference("a"))
+    assert see(graph, "child", reference("a"), reference("b")) == ["uid-b"]
+    assert graph.observe_deletion("uid-a") == ["uid-child"]

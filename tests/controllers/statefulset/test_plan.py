@@ -101,6 +101,9 @@ STEPS = {
     "two at a time": ({"max_unavailable": 2}, "OOO", [], [2, 1]),
     "half of them": ({"max_unavailable": "70%", "partition": 1}, "OOO", [], [2, 1]),
     "one is unavailable already": ({"max_unavailable": 2, **PARALLEL}, "OOn", [], [1]),
+    "an ill old pod only once": ({"max_unavailable": 2, **PARALLEL}, "OOo", [], [2, 1]),
+    "no old pod before the surplus is gone": ({"replicas": 1}, "OO", [], [1]),
+    "no surplus pod twice": ({"replicas": 1, **PARALLEL}, "NNx", [], [1]),
     "only the user deletes": ({"strategy": "OnDelete"}, "OOO", [], []),
 }
 

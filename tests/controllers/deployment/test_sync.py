@@ -1,0 +1,82 @@
+"""One reconcile of a Deployment takes one step, and deletes history only when nothing is in motion."""
+
+import pytest
+from objects import template
+from services import terminating
+from stepping import FAILURE, NAMESPACE_TERMINATING, Stepper
+
+from kube.api.types.apps_v1 import DeploymentStatus, DeploymentStrategy
+from kube.apimachinery.errors import already_exists
+from kube.controllers.deployment.revisions import build_replica_set
+from tests.controllers.deployment.test_rollout import deployment
+from tests.variants import vary
+
+KEY, STATUS = "default/web", "update deployments/web/status"
+ROLLING = vary(deployment(2, 1, 1), metadata={"uid": "1"}, spec={"revision_history_limit": 0})
+RECREATE = vary(ROLLING, spec={"strategy": DeploymentStrategy(type="Recreate")})
+COMPLETE = DeploymentStatus(replicas=2, updated_replicas=2, available_replicas=2)
+WANTED = build_replica_set(ROLLING, 2, 2)
+EXISTS = already_exists("replicasets", "web")
+
+
+def new(size):
+    return vary(
+        WANTED,
+        metadata={"name": "new", "uid": "new"},
+        spec={"replicas": size},
+        status={"replicas": size, "available_replicas": size},
+    )
+
+
+def old(size, name="old"):
+    return vary(
+        new(size), metadata={"name": name, "uid": name, "annotations": {}}, spec={"template": template(name)}
+    )
+
+
+def scaled(name):
+    return f"update replicasets/{name}, ScalingReplicaSet"
+
+
+@pytest.mark.parametrize(("cached", "actions"), [
+    ([terminating(ROLLING), old(2)], ""),
+    ([ROLLING, old(3)], f"create replicasets, {scaled('old')}"),
+    ([ROLLING, old(2), new(0)], scaled("new")),
+    ([ROLLING, old(0), new(2)], ""),
+    ([vary(ROLLING, status=COMPLETE), old(0), new(2)], "delete replicasets/old"),
+    ([vary(ROLLING, status=COMPLETE), old(0), new(1)], scaled("new")),
+    ([vary(ROLLING, spec={"replicas": 3}), old(0), new(3)], "update replicasets/new"),
+    ([vary(ROLLING, spec={"paused": True})], ""),
+    ([vary(ROLLING, spec={"paused": True}), old(0), new(0)], f"{scaled('new')}, delete replicasets/old"),
+    ([vary(RECREATE, spec={"paused": True}), old(2, "a"), old(2, "b")], "update replicasets/a, update replicasets/b"),
+    ([RECREATE, vary(old(2), status={"replicas": 0})], scaled("old")),
+    ([RECREATE, new(2)], ""),
+])  # fmt: skip
+async def test_only_the_next_step_is_taken(cached, actions):
+    assert await Stepper("deployment", *cached).reconcile(KEY, without=STATUS) == actions
+
+
+@pytest.mark.parametrize("spec", [{}, {"paused": True}, {"progress_deadline_seconds": 600}])
+async def test_a_settled_deployment_is_not_written(spec):
+    stepper = Stepper("deployment", vary(ROLLING, spec=spec), new(2))
+    await stepper.reconcile(KEY)
+    stepper.put(stepper.written)
+    assert await stepper.reconcile(KEY) == ""
+
+
+@pytest.mark.parametrize(
+    ("error", "found", "actions"),
+    [
+        (FAILURE, None, "ReplicaSetCreateError, retry"),
+        (NAMESPACE_TERMINATING, None, "retry"),
+        (EXISTS, WANTED, f"{STATUS}, {STATUS}"),
+        (EXISTS, vary(WANTED, metadata={"owner_references": ()}), f"{STATUS}, retry"),
+        (EXISTS, vary(WANTED, spec={"template": template("other")}), f"{STATUS}, retry"),
+    ],
+)
+async def test_an_existing_replica_set_is_used_only_with_the_same_owner_and_template(error, found, actions):
+    responses = {"create replicasets": error, f"get replicasets/{WANTED.metadata.name}": found}
+    assert (
+        await Stepper("deployment", ROLLING, responses=responses).reconcile(KEY, without=("create", "get"))
+        == actions
+    )

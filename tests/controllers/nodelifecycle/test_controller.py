@@ -1,0 +1,155 @@
+"""Nodes and their pods are marked only after real silence, and only once."""
+
+from functools import partial
+
+import pytest
+from services import pod
+from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
+
+from kube.api.types.coordination_v1 import Lease, LeaseSpec
+from kube.api.types.core_v1 import Node, Taint
+from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
+from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
+from tests.controllers.nodelifecycle.test_roster import node
+from tests.variants import vary
+
+READY, ILL, NEW = node("node"), node("node", "False"), Node(metadata=ObjectMeta(name="node"))
+LEASE = Lease(
+    metadata=ObjectMeta(name="node", namespace="kube-node-lease"),
+    spec=LeaseSpec(renew_time="2023-11-14T22:14:00.000000Z"),
+)
+UPDATE, PATCH = "update nodes/node/status", "patch pods/web/status"
+MARKED = f"{UPDATE}, NodeNotReady, {PATCH}, NodeNotReady"
+
+
+def tainted(of, key):
+    return vary(of, spec={"taints": (Taint(key=f"node.kubernetes.io/{key}", effect="NoExecute"),)})
+
+
+async def start(*cached, responses=None):
+    """There is also a node `steady`, which stays ready without heartbeats."""
+    make = partial(NodeLifecycleController, config=NodeLifecycleConfig(steady_nodes=frozenset(["steady"])))
+    stepper = Stepper(make, node("steady"), *cached, responses=responses)
+    await stepper.reconcile("monitor")
+    return stepper
+
+
+async def monitor(stepper, after):
+    stepper.clock.advance(after)
+    return await stepper.reconcile("monitor", without=("get", "enqueue", "requeue"))
+
+
+@pytest.mark.parametrize(
+    ("cached", "responses", "first", "second"),
+    [
+        ([READY], {}, MARKED, ""),
+        ([ILL], {}, UPDATE, ""),
+        ([NEW], {}, "", UPDATE),
+        ([READY, pod("web", ready=False)], {}, f"{UPDATE}, NodeNotReady", ""),
+        ([READY, vary(pod("web"), status={"conditions": ()})], {}, f"{UPDATE}, NodeNotReady", ""),
+        ([READY], {UPDATE: CONFLICT}, UPDATE, MARKED),
+        ([READY], {UPDATE: NOT_FOUND}, UPDATE, MARKED),
+        ([READY], {PATCH: NOT_FOUND}, f"{UPDATE}, NodeNotReady, {PATCH}", ""),
+    ],
+)
+async def test_a_silent_node_and_its_ready_pods_are_marked_once(cached, responses, first, second, caplog):
+    stepper = await start(pod("web"), *cached, responses=responses)
+    assert [await monitor(stepper, after) for after in (55, 10)] == [first, second]
+    assert not caplog.text
+
+
+@pytest.mark.parametrize("has_recovered", [False, True])
+async def test_a_failed_mark_is_repeated_unless_the_node_has_recovered(has_recovered):
+    stepper = await start(READY, pod("web"), responses={PATCH: FAILURE})
+    await monitor(stepper, 55)
+    if has_recovered:
+        stepper.put(node("node"))
+        stepper.put(LEASE)
+    assert (PATCH in await monitor(stepper, 5)) is not has_recovered
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_heartbeat"),
+    [
+        ({"spec": {"renew_time": "2023-11-14T22:14:10.000000Z"}}, True),
+        (
+            {"spec": {"renew_time": "2023-11-14T22:14:10.000000Z"}, "metadata": {"namespace": "default"}},
+            False,
+        ),
+        ({"spec": {"renew_time": None}}, False),
+    ],
+)
+async def test_only_a_renewal_of_the_nodes_own_lease_is_a_heartbeat(changes, is_heartbeat):
+    stepper = await start(READY, LEASE)
+    stepper.clock.advance(30)
+    stepper.put(vary(LEASE, **changes))
+    stepper.remove(LEASE)
+    assert (UPDATE in await monitor(stepper, 25)) is not is_heartbeat
+
+
+@pytest.mark.parametrize(
+    ("cached", "requeue"),
+    [([], ""), ([READY], "requeue 50"), ([ILL], "requeue 5"), ([tainted(READY, "not-ready")], "requeue 5")],
+)
+async def test_the_next_pass_comes_when_there_may_be_something_to_do(cached, requeue):
+    stepper = await start(*cached)
+    assert await stepper.reconcile("monitor") == "requeue 0.1"
+    stepper.clock.advance(5)
+    assert await stepper.reconcile("monitor", without=("enqueue", "patch")) == requeue
+
+
+@pytest.mark.parametrize(
+    ("changes", "keys", "later"),
+    [
+        ({}, [], ""),
+        ({"metadata": {"labels": {"a": "b"}}}, [], "enqueue monitor"),
+        ({"spec": {"unschedulable": True}}, ["node/node"], "enqueue monitor"),
+    ],
+)
+async def test_only_relevant_changes_of_a_node_are_enqueued(changes, keys, later):
+    stepper = Stepper(NodeLifecycleController, READY)
+    assert stepper.put(vary(READY, **changes)) == keys
+    assert stepper.remove(READY) == ["monitor"]
+    assert await stepper.reconcile("node/node") == later
+
+
+@pytest.mark.parametrize(
+    ("cached", "is_enqueued", "is_marked"),
+    [([ILL], True, True), ([NEW], True, False), ([READY], False, False), ([], False, False)],
+)
+async def test_a_pod_is_marked_when_it_is_bound_to_a_node_that_is_not_ready(cached, is_enqueued, is_marked):
+    stepper = await start(*cached, vary(pod("web"), spec={"node_name": ""}))
+    assert bool(stepper.put(pod("web"))) is is_enqueued
+    assert (PATCH in await stepper.reconcile("pod/default/web")) is is_marked
+    assert stepper.put(pod("web")) == stepper.remove(pod("web")) == []
+
+
+async def test_no_pod_is_marked_before_its_node_is_monitored():
+    assert await Stepper(NodeLifecycleController, ILL, pod("web")).reconcile("pod/default/web") == ""
+
+
+@pytest.mark.parametrize(("cached", "responses", "actions"), [
+    ([ILL, node("other", "False")], {}, "patch nodes/node, requeue 10"),
+    ([tainted(node("other", "False"), "not-ready"), ILL], {}, "patch nodes/node"),
+    ([tainted(node("other", "False"), "unreachable"), ILL], {}, "patch nodes/node"),
+    ([ILL, vary(node("steady"), metadata={"labels": {EXCLUDE_DISRUPTION_LABEL: ""}})], {}, ""),
+    ([ILL, node("b", "False"), node("c", "False")], {}, ""),
+    ([ILL], {"patch nodes/node": FAILURE}, "patch nodes/node, retry"),
+    ([ILL], {"patch nodes/node": CONFLICT, "get nodes/node": vary(ILL, metadata={"uid": "2"})}, "patch nodes/node, get nodes/node"),
+])  # fmt: skip
+async def test_nodes_are_tainted_one_at_a_time_unless_most_are_down(cached, responses, actions):
+    stepper = await start(*cached, responses=responses)
+    assert await stepper.reconcile("taint") == actions
+
+
+async def test_a_deleted_node_is_forgotten_instead_of_tainted():
+    stepper = await start(ILL)
+    stepper.remove(ILL)
+    assert await stepper.reconcile("taint") == ""
+    assert await monitor(stepper, 5) == "RemovingNode"
+
+
+async def test_a_ready_node_keeps_the_taints_of_others():
+    stepper = await start(tainted(READY, "out-of-service"))
+    assert await stepper.reconcile("node/node") == ""

@@ -1,0 +1,49 @@
+"""A ReplicaSet creates pods at once, unless it is being deleted or its pods are rejected."""
+
+from objects import meta, selector, template
+from services import pod, terminating
+from stepping import FAILURE, Stepper
+
+from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
+from kube.apimachinery.meta.accessor import owner_reference
+from tests.variants import vary
+
+KEY, STATUS = "default/web", "update replicasets/web/status"
+SET = ReplicaSet(
+    metadata=meta(uid="1"), spec=ReplicaSetSpec(replicas=1, selector=selector(), template=template())
+)
+CREATED = "create pods, SuccessfulCreate"
+
+
+def replica(name, **more):
+    metadata = {"owner_references": (owner_reference(SET),), "creation_timestamp": "2023-11-14T22:13:20Z"}
+    return vary(pod(name, **more), metadata=metadata)
+
+
+async def test_a_terminating_set_creates_nothing():
+    stepper = Stepper("replicaset", terminating(SET))
+    assert await stepper.reconcile(KEY) == STATUS
+    stepper.put(stepper.written)
+    assert await stepper.reconcile(KEY) == ""
+
+
+async def test_a_failed_creation_is_reported_and_retried():
+    stepper = Stepper("replicaset", SET, responses={"create pods": FAILURE})
+    assert await stepper.reconcile(KEY) == f"create pods, FailedCreate, {STATUS}, retry"
+
+
+async def test_a_rejected_pod_delays_further_creations_but_no_deletion():
+    rejected = replica("a", phase="Failed")
+    stepper = Stepper("replicaset", SET, rejected)
+    assert await stepper.reconcile(KEY, without=STATUS) == CREATED
+    stepper.remove(rejected)
+    assert await stepper.reconcile(KEY, without=STATUS) == "requeue 1"
+    stepper.put(replica("b"))
+    stepper.put(replica("c", ready=False))
+    assert await stepper.reconcile(KEY, without=STATUS) == "delete pods/c, SuccessfulDelete"
+
+
+async def test_a_large_set_pauses_between_reconciles():
+    stepper = Stepper("replicaset", vary(SET, spec={"replicas": 50}), *map(replica, map(str, range(50))))
+    await stepper.reconcile(KEY)
+    assert await stepper.reconcile(KEY) == "requeue 0.001"
