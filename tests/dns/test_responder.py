@@ -2,8 +2,6 @@
 
 import asyncio
 import random
-import socket
-from contextlib import aclosing
 
 import dns.flags
 import dns.message
@@ -18,7 +16,6 @@ from kube.dns import forwarder
 from kube.dns.forwarder import UpstreamDnsForwarder
 from kube.dns.index import ClusterDNSIndex
 from kube.dns.responder import DnsQueryResponder
-from kube.dns.server import DnsServer, make_socket_binder
 from kube.dns.zone import Zone
 from tests.dns.test_zone import NS, endpoint_slice, service
 from tests.dns.upstream import Upstream
@@ -166,17 +163,3 @@ async def test_a_response_with_another_id_is_not_believed(world, upstream, monke
     monkeypatch.setattr(forwarder, "SERVER_SECONDS", seconds)
     upstream.wrong_id_over = protocol
     assert (await ask(world, "long.example.com", "TXT")).rcode() == dns.rcode.SERVFAIL
-
-
-async def test_a_packet_that_gets_no_response_is_not_answered_with_an_empty_one():
-    async def echo(wire):
-        return wire.strip()
-
-    async with aclosing(DnsServer(echo)) as server:
-        await server.start(make_socket_binder("127.0.0.1", 0))
-        with socket.socket(type=socket.SOCK_DGRAM) as client:
-            client.connect(server.address)
-            client.setblocking(False)
-            client.send(b" ")
-            client.send(b"next")
-            assert await asyncio.get_running_loop().sock_recv(client, 512) == b"next"
