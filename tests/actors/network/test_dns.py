@@ -8,7 +8,13 @@ import dns.rcode
 import pytest
 
 from kube import Cluster
-from kube.actors.network.dns import ClusterDns, ClusterDnsSettings, WaitForDnsReady
+from kube.actors.network import dns as dns_actor
+from kube.actors.network.dns import (
+    ClusterDns,
+    ClusterDnsSettings,
+    WaitForDnsReady,
+    parse_upstream_dns_servers,
+)
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
@@ -16,6 +22,7 @@ from kube.dns.server import make_socket_binder
 from kube.dns.service import dns_service_ip, publish_dns_service
 from tests.dns.test_zone import endpoint_slice, service
 from tests.dns.upstream import Upstream
+from tests.store.waiting import until
 
 
 @pytest.fixture
@@ -70,3 +77,26 @@ async def test_the_service_kube_dns_leads_to_the_server(world):
     await publish_dns_service(client, "10.96.0.10", ("172.30.0.1", 1))
     unchanged = await client.get(EndpointSlice, "kube-dns", namespace="kube-system")
     assert unchanged.ports == found.ports
+
+
+def test_given_upstream_servers_replace_those_of_the_host():
+    assert parse_upstream_dns_servers(["192.0.2.53"]) == (("192.0.2.53", 53),)
+
+
+async def test_without_an_ip_there_is_no_service_kube_dns(world):
+    assert not (await world[0].list(Service, namespace="kube-system")).items
+
+
+async def test_the_server_is_ready_after_its_lists_although_its_service_is_rejected(caplog, monkeypatch):
+    monkeypatch.setattr(dns_actor, "_SERVICE_WRITE_WAIT_SECONDS", 0)
+    settings, listen = ClusterDnsSettings(service_ip="10.96.0.10"), make_socket_binder("127.0.0.1", 0)
+    async with Cluster(nodes=0) as cluster, ActorSystem() as system:
+        writes = cluster.faults.fail(status=403, verb="write", resource="services")
+        pods = cluster.faults.fail(status=403, resource="pods")
+        cluster.faults.delay(0.1, resource="namespaces")
+        ref = await system.start(lambda: ClusterDns(cluster.client.transport, listen, settings), name="dns")
+        address = await ref.ask(WaitForDnsReady(), timeout=60)
+        assert await ask(address, "absent.default.svc.cluster.local") == (dns.rcode.NXDOMAIN, [])
+        await until(lambda: writes.hits > 2, pause=0.01)
+    assert caplog.text.count("failed to write the kube-dns Service") == 1
+    assert not pods.hits

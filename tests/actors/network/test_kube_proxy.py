@@ -1,6 +1,9 @@
 """The actor kube-proxy with a real API server in the same process, and a proxier that records what it gets."""
 
+import asyncio
+
 import pytest
+from msgspec.structs import replace
 
 from kube import Cluster
 from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
@@ -8,6 +11,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.clock import LoopClock
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.proxier import ProxierError
 from kube.proxy.proxy_health import ProxyHealthServer
@@ -87,3 +91,27 @@ async def test_a_failure_is_followed_by_another_attempt(world) -> None:
     attempts = proxier.attempts
     await settled()
     assert proxier.attempts > attempts
+
+
+@pytest.mark.kube_simulation(seeds=1, patch=False, nodes=0)
+async def test_one_proxier_for_each_used_family_starts_after_all_lists(kube_cluster):
+    client, made = kube_cluster.client, []
+
+    def make(family):
+        made.append((family, Recorder()))
+        return made[-1][1]
+
+    kube_cluster.faults.delay(3, resource="servicecidrs")
+    async with ActorSystem(clock=LoopClock(0)) as system:
+        health = ProxyHealthServer("test", system.clock, ProcessNetworkNamespace(), "", "")
+        ref = await system.start(lambda: KubeProxy(client.transport, "node-0", make, health), name="proxy")
+        await asyncio.sleep(2)
+        assert made == []
+        await asyncio.sleep(10)
+        api = endpoint_slice(endpoint("10.244.0.2"))
+        await client.create(web())
+        await client.apply(replace(api, metadata=replace(api.metadata, name="kubernetes")), force=True)
+        await asyncio.sleep(0.1)
+        await ref.ask(WaitUntilSynced(), timeout=0.1)
+        [(family, proxier)] = made
+        assert (family, proxier.endpoints("web")) == ("IPv4", (("10.244.0.2", 8080),))

@@ -1,12 +1,19 @@
-"""Services of type LoadBalancer on simulated nodes, on virtual time."""
+"""Services of type LoadBalancer."""
 
 import asyncio
+import socket
 from ipaddress import ip_address, ip_network
+from itertools import count
+from types import SimpleNamespace
+from zlib import crc32
 
 import pytest
 from msgspec.structs import replace
 
 from kube import Cluster
+from kube.actors.network.load_balancers import LoadBalancers
+from kube.actors.network.loopback_ports import RealNodeNetworkAccess
+from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import (
     Event,
     LoadBalancerIngress,
@@ -20,6 +27,9 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run
 from kube.why.answer import why
+from tests.actors.network.service_listeners.world import is_bound
+from tests.platforms import needs
+from tests.store.waiting import until
 
 RANGE = ip_network("198.18.0.0/16")
 SAME_FIRST_ADDRESS = ("web-1623", "web-8000")
@@ -110,3 +120,43 @@ def test_without_the_flag_an_event_and_kube_why_name_it():
             assert "--load-balancers" in (await first_finding(client, "web")).advice
 
     run(main())
+
+
+@pytest.mark.kube_simulation(seeds=1, patch=False, nodes=0, load_balancers=True)
+async def test_an_address_is_no_broadcast_address_and_changes_on_request(kube_cluster):
+    client = kube_cluster.client
+    name = next(f"web-{each}" for each in count() if crc32(f"default/web-{each}".encode()) % 256 == 255)
+    await client.create(service(name))
+    assert (await addresses(client))[name].endswith(".1")
+    await client.patch(Service, name, {"spec": {"loadBalancerIP": "203.0.113.7"}})
+    assert await addresses(client) == {name: "203.0.113.7"}
+    assert (await events(client))[name].count == 2
+    status = {"status": {"loadBalancer": {"ingress": [{"ip": "127.30.0.1"}]}}}
+    await client.patch(Service, name, {"spec": {"loadBalancerIP": None}})
+    await client.patch(Service, name, status, subresource="status")
+    assert ip_address((await addresses(client))[name]) in RANGE
+
+
+@needs.namespaces
+async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warning(ports):
+    port, messages = ports[0], []
+    recorder = SimpleNamespace(event=lambda *event: messages.append(event[-1]))
+
+    async def change(spec, expected):
+        await client.patch(Service, "web", {"spec": spec})
+        await until(lambda: any(expected in each for each in messages), pause=0.005)
+        return [each.ip for each in (await client.get(Service, "web")).status.load_balancer.ingress]
+
+    first = ip_network("127.30.0.0/16")[crc32(b"default/web") % 65536]
+    async with Cluster(nodes=0) as cluster, ActorSystem() as system:
+        client = cluster.client
+        await system.start(
+            lambda: LoadBalancers(client.transport, recorder, RealNodeNetworkAccess(list)), name="balancers"
+        )
+        with socket.create_server((str(first), port)):
+            await client.create(service("web", ports=(ServicePort(port=port),)))
+            assert await change({}, "Ensured") == [str(first + 1)]
+        assert is_bound((str(first + 1), port))
+        assert await change({"loadBalancerIP": "203.0.113.7"}, "is not in 127.0.0.0/8") == []
+        assert await change({"ports": [{"port": port, "protocol": "SCTP"}]}, "only TCP and UDP") == []
+        assert messages.count("Ensured load balancer") == 1

@@ -1,8 +1,10 @@
 """The actor that enforces NetworkPolicies, with a real API server and a kernel that records what it gets."""
 
 import asyncio
+from contextlib import asynccontextmanager
 from functools import partial
 from math import inf
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,8 +13,10 @@ from kube.actors.network.policies import NOT_ENFORCED, ApplyPodPolicyRequest, Ne
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Event
 from kube.api.types.networking_v1 import NetworkPolicy
+from kube.base.clock import LoopClock
 from kube.cri.interface import RuntimeServiceError
 from tests.cri.network.objects import pod, policy
+from tests.cri.programs.workloads import build_pod
 from tests.store.waiting import until
 
 
@@ -84,3 +88,71 @@ async def test_policies_that_are_not_enforced_say_so_and_their_pods_do_not_start
     with pytest.raises(RuntimeServiceError, match="the kernel is busy"):
         await actor.ask(ApplyPodPolicyRequest(pod("web", app="web"), ("10.0.0.2",)), timeout=10)
     await actor.ask(ApplyPodPolicyRequest(pod("free"), ("10.0.0.3",)), timeout=10)
+
+
+on_virtual_time = pytest.mark.kube_simulation(seeds=1, patch=False, nodes=0)
+
+
+@asynccontextmanager
+async def enforce(client, load, recorder=None):
+    async with ActorSystem(clock=LoopClock(0)) as system:
+        make = partial(NetworkPolicyEnforcer, client.transport, "node-1", load, recorder=recorder)
+        yield await system.start(make, name="network-policies")
+
+
+@on_virtual_time
+async def test_a_pod_is_isolated_from_its_start_until_its_deletion(kube_cluster):
+    client, kernel = kube_cluster.client, Kernel()
+
+    async def load_slowly(commands):
+        await asyncio.sleep(1)
+        await kernel.load(commands)
+
+    await client.create(policy("all"))
+    web = await client.create(build_pod(spec={"nodeName": "node-1"}))
+    async with enforce(client, load_slowly) as actor:
+        await actor.ask(ApplyPodPolicyRequest(web, ("10.0.0.3",)), timeout=5)
+        assert "10.0.0.3 : goto" in kernel.commands.pop()
+        await client.patch("pod", "web", {"metadata": {"annotations": {"changed": "yes"}}})
+        await asyncio.sleep(2)
+        assert kernel.commands == []
+
+        kube_cluster.faults.fail(verb="list")
+        for name in ("second", "third"):
+            await client.create(policy(name))
+            await asyncio.sleep(0.1)
+        await client.delete("pod/web", grace_period_seconds=0)
+        await asyncio.sleep(3)
+        assert "delete element inet kube-network-policies ingress-ip { 10.0.0.3 }" in kernel.commands[-1]
+        assert "delete table" not in "".join(kernel.commands)
+
+
+@on_virtual_time
+async def test_a_failure_is_logged_once_and_retried_until_stale_rules_are_gone(kube_cluster, caplog):
+    client, kernel = kube_cluster.client, Kernel()
+    kernel.refusals = inf
+    await client.create(policy("all"))
+    async with enforce(client, kernel.load):
+        await asyncio.sleep(5)
+        kernel.refusals = 0
+        await asyncio.sleep(10)
+        assert "ingress/default/all" in kernel.commands[-1]
+        assert [each.event for each in caplog.records] == ["NetworkPolicies are not enforced"]
+        kernel.refusals = 1
+        await client.delete(NetworkPolicy, "all")
+        await asyncio.sleep(5)
+        assert "ingress/default/all" not in kernel.commands[-1]
+
+
+@on_virtual_time
+async def test_a_policy_gets_one_warning_for_each_retry_however_many_pods_start(kube_cluster):
+    kernel, events = Kernel(), []
+    kernel.refusals = inf
+    await kube_cluster.client.create(policy("web", {"app": "web"}))
+    async with enforce(
+        kube_cluster.client, kernel.load, SimpleNamespace(event=lambda *each: events.append(each))
+    ) as actor:
+        for name in "abc":
+            await actor.ask(ApplyPodPolicyRequest(pod(name), ()), timeout=0.1)
+        await asyncio.sleep(2.5)
+        assert len(events) == 2

@@ -1,0 +1,30 @@
+import asyncio
+import socket
+
+import pytest
+
+from kube.actors.network import route_waits
+from kube.actors.network.service_listeners import lookups
+from tests.actors.network.service_listeners.world import World
+
+
+@pytest.fixture
+async def world(monkeypatch):
+    """No wait times out, and the host's resolver knows only the names that start with "public"."""
+
+    async def resolve(name, _):
+        if not name.startswith("public"):
+            raise socket.gaierror
+
+    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", resolve)
+    for module in (route_waits, lookups):
+        monkeypatch.setattr(module, "PROPAGATION_SECONDS", 1e6)
+    async with World() as world:
+        world.complete_lists()
+        yield world
+
+
+@pytest.fixture
+def no_waits(world, monkeypatch):
+    for module in (route_waits, lookups):
+        monkeypatch.setattr(module, "PROPAGATION_SECONDS", 0)
