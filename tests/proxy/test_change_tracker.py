@@ -1,8 +1,15 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import LoadBalancerIngress, LoadBalancerStatus, ServiceStatus
+from kube.api.types.core_v1 import (
+    ClientIPConfig,
+    LoadBalancerIngress,
+    LoadBalancerStatus,
+    ServiceStatus,
+    SessionAffinityConfig,
+)
 from kube.proxy.change_tracker import ChangeTracker
+from kube.proxy.server_index import VirtualServerIndex
 from kube.proxy.service_port import ServicePort, ServicePortName, service_ports
 from tests.proxy.objects import endpoint, endpoint_slice, service, terminating
 
@@ -109,3 +116,25 @@ def status(*ips):
 @pytest.mark.parametrize("kind", [{"type": "ExternalName"}, {"ip": "None"}, {"ip": ""}], ids=str)
 def test_these_services_have_no_virtual_server(kind) -> None:
     assert service_ports(service(**kind), "IPv4") == {}
+
+
+@pytest.mark.parametrize(
+    ("affinity", "config"),
+    [
+        ("None", SessionAffinityConfig(client_ip=ClientIPConfig(timeout_seconds=10))),
+        ("ClientIP", None),
+        ("ClientIP", SessionAffinityConfig()),
+    ],
+)
+def test_affinity_needs_its_type_and_a_timeout(affinity, config) -> None:
+    made = service(session_affinity=affinity, session_affinity_config=config)
+    assert service_ports(made, "IPv4")[WEB].affinity_seconds == 0
+
+
+def test_the_index_keeps_an_address_that_another_service_has_taken_over(tracker) -> None:
+    index = VirtualServerIndex()
+    index.apply(tracker.all_virtual_servers())
+    tracker.on_service_changed(None, service("new", ports=(("", "TCP", 80, 0), ("dns", "UDP", 53, 0))))
+    tracker.on_service_changed(service(), None)
+    index.apply(tracker.pop_changes())
+    assert index.names == {("10.96.0.10", 80): WEB._replace(service="new")}

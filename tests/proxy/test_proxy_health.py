@@ -4,6 +4,7 @@ import asyncio
 import json
 
 from kube.api.types.core_v1 import Node, NodeSpec, Taint
+from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.proxy.proxy_health import HEALTH_TIMEOUT_SECONDS, ProxyHealthServer
 from tests.clock import FakeClock
 
@@ -44,3 +45,15 @@ async def test_a_node_is_healthy_while_changes_take_effect_in_time(node):
     assert status == "200"
     assert 'kubeproxy_proxy_healthz_total{code="503"} 3.0\n' in page
     health.close()
+
+
+def test_a_deleted_node_is_live_until_its_oldest_change_has_waited_too_long():
+    clock = FakeClock()
+    health = ProxyHealthServer("nftables", clock, None)
+    health.node = Node(metadata=ObjectMeta(deletion_timestamp="2026-01-01T00:00:00Z"))
+    assert health.handle_health_request("/healthz").status == 503
+    for status in (200, 503):
+        health.record_sync_queued()
+        clock.advance(HEALTH_TIMEOUT_SECONDS / 2)
+        response = health.handle_health_request("/livez")
+        assert (response.status, "nodeEligible" in json.loads(response.body)) == (status, False)

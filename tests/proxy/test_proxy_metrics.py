@@ -27,6 +27,7 @@ def test_the_time_from_a_change_of_pods_until_the_rules_have_it():
     assert "network_programming" not in metrics.render()
     metrics.record_change(EndpointSlice, changed_at(START + 10))
     metrics.record_change(Service, Service())
+    metrics.record_sync("IPv6", {}, 0.01, START + 11)
     assert "kubeproxy_sync_proxy_rules_service_changes_pending 1.0\n" in metrics.render()
     metrics.record_sync(IPV4, {}, 0.01, START + 12)
     metrics.record_all_synced()

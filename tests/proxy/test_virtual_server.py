@@ -36,6 +36,15 @@ def hinted(zone1, zone2, node1=(), node2=()):
         ),
         pytest.param({}, hinted(("z1",), ("z2",)), "1", "", True, id="the endpoint of the zone"),
         pytest.param({}, hinted(("z3",), ("z2",)), "12", "", True, id="no hint for the zone"),
+        pytest.param({}, hinted((), (), ("here",)), "12", "", True, id="a node's hint is missing"),
+        pytest.param(
+            {},
+            (*hinted(("z1",), ("z2",)), terminating("10.0.0.3")),
+            "1",
+            "",
+            True,
+            id="only ready ones need hints",
+        ),
         pytest.param({}, hinted(("z1",), ()), "12", "", True, id="a hint is missing"),
         pytest.param(
             {}, hinted(("z1",), ("z1",), ("there",), ("here",)), "2", "", True, id="nodes before zones"
@@ -51,3 +60,23 @@ def test_a_node_uses_the_endpoints_that(policy, endpoints, cluster, local, has_e
     assert [ip[-1] for ip, _ in server.cluster] == list(cluster)
     assert [ip[-1] for ip, _ in server.local] == list(local)
     assert server.has_endpoints is has_endpoints
+
+
+def test_flows_and_health_checks_count_only_usable_endpoints() -> None:
+    piece = endpoint_slice(HERE, THERE, terminating("10.0.0.3", "here", serving=False))
+    port = ServicePort("UDP", "10.96.0.1", 80, health_check_node_port=32000)
+    server = build_virtual_server(port, endpoints_by_port([piece], "IPv4", "here")["", "TCP"])
+    assert [ip for ip, _ in server.serving] == ["10.0.0.1", "10.0.0.2"]
+    assert server.local_ready == server.own_ips == ("10.0.0.1",)
+
+
+@pytest.mark.parametrize(
+    "piece",
+    [
+        endpoint_slice(HERE, family="FQDN"),
+        endpoint_slice(HERE, ports=[(None, "TCP", 80), ("", "TCP", None), ("a", "TCP", 70000)]),
+        endpoint_slice(endpoint("invalid")),
+    ],
+)
+def test_endpoints_without_a_valid_address_or_port_are_left_out(piece) -> None:
+    assert endpoints_by_port([piece], "IPv4", "here") == {}

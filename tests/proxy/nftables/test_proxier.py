@@ -8,7 +8,10 @@ import pytest
 if sys.platform != "linux":
     pytest.skip("real nodes need Linux", allow_module_level=True)
 
+import socket
+
 from kube.proxy.change_tracker import ChangeTracker
+from kube.proxy.conntrack import NETLINK_NETFILTER, delete_stale_udp_flows
 from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.proxier import ProxierError
 from kube.proxy.settings import ProxierSettings
@@ -101,3 +104,16 @@ async def test_ipv6_and_sctp_have_rules_of_every_kind(proxy, node) -> None:
     finally:
         await proxier.clean_up()
         await proxier.aclose()
+
+
+async def test_a_change_touches_only_its_own_rules_and_deletes_only_stale_flows(proxy, node, caplog) -> None:
+    ports = {"ports": (("", "UDP", 8080),)}
+    await proxy.set(service(ports=(("", "UDP", 54, 0),)), endpoint_slice(here("10.244.0.2"), **ports))
+    node.run("nft", "add", "chain", "ip", "kube-proxy", "foreign")
+    with await node.open_socket(kind=socket.SOCK_DGRAM) as client:
+        client.sendto(b"question", (IP, 54))
+    await proxy.set(endpoint_slice(here("10.244.0.2"), here("10.244.0.3"), **ports))
+    assert "chain foreign" in node.run("nft", "list", "ruleset")
+    with await node.open_socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as netlink:
+        assert [delete_stale_udp_flows(netlink, 4, {(IP, port): ()}) for port in (55, 54, 54)] == [0, 1, 0]
+    assert not caplog.records

@@ -190,3 +190,28 @@ def test_node_ports_can_be_open_at_some_addresses_only():
             NODE_IP: {Outcome(("10.244.0.2", 8080), True)},
             "192.0.2.2": {Outcome(verdict, verdict != "pass")},
         }
+
+
+def build_ruleset(made, *endpoints, settings=SETTINGS):
+    tracker, ruleset = ChangeTracker("IPv4", "here"), Ruleset(settings)
+    tracker.on_service_changed(None, made)
+    tracker.endpoint_slice_changed(None, endpoint_slice(*endpoints))
+    ruleset.update(tracker.pop_changes(), 0.0)
+    return ruleset
+
+
+@pytest.mark.parametrize("spec", [{}, {"load_balancer_source_ranges": (RANGE,)}])
+def test_an_internal_port_has_one_chain_which_is_deleted_a_second_after_it(spec):
+    ruleset = build_ruleset(service(**spec), endpoint("10.244.0.2"))
+    assert not ruleset.table.sets["service-nodeports"].elements
+    for now in (0, 0.5, 1):
+        assert [each for each in ruleset.table.chains if "web" in each] == ["service-default/web/tcp/"]
+        ruleset.update(dict.fromkeys(ruleset.servers), now)
+    assert ruleset.table == Ruleset(SETTINGS).table
+
+
+def test_without_known_ranges_no_rule_drops_or_masquerades_and_a_balancer_is_not_trusted():
+    made = service(ingress=LOAD_BALANCERS, load_balancer_source_ranges=(RANGE,))
+    chains = build_ruleset(made, settings=ProxierSettings("IPv4")).table.chains
+    assert not [each for each in chains["services"].rules if "drop" in each or "mark" in each]
+    assert chains["firewall-default/web/tcp/"].rules[0] == f"ip saddr != {{ {RANGE} }} drop"
