@@ -11,10 +11,12 @@ from typing import Any
 import pytest
 
 from kube import Client, Cluster, ImageRule
-from kube.cri.interface import RuntimeUnavailableError
+from kube.cri.interface import ContainerConfig, ImageSpec, RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.programs.rules import find_image_rule
+from kube.cri.simulated.images import SimulatedImages, build_fake_image
 from tests.cri.gate import refuse
+from tests.platforms import needs
 
 PROGRAM = """
 import json, os, sys
@@ -183,3 +185,17 @@ def test_containerd_refuses_host_images() -> None:
 def test_a_port_of_an_unknown_node_is_refused() -> None:
     with pytest.raises(ValueError, match="node-1: the cluster has no such node"):
         Cluster(runtime="process", publish=["0:node-1:80"])
+
+
+@needs.namespaces
+async def test_only_the_rule_of_a_host_image_replaces_an_image_and_it_needs_a_command() -> None:
+    from kube.cri.oci.host_images import HostImageService
+
+    rules = [ImageRule(image="plain", command="a"), ImageRule(image="host", host_image=True)]
+    images = HostImageService(rules, SimulatedImages(None, None))
+    for name in ("plain", "other"):
+        assert await images.image_status(ImageSpec(name)) == build_fake_image(name)
+    image = await images.image_status(ImageSpec("host"))
+    assert "KUBE_PROGRAM_IMPORT_PATH" not in str((await images.acquire_rootfs(image.id)).config.env)
+    with pytest.raises(RuntimeServiceError, match="no command specified"):
+        images.apply_rule(ContainerConfig("main", "host", image.id))

@@ -10,7 +10,7 @@ from kube.api.helpers.volumes import LOCAL_PATH
 from kube.api.types.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeSpec
 from kube.kubelet.volumes.atomic_writer import make_directories
 from kube.kubelet.volumes.provisioned import provisioned_directory_name
-from tests.cri.programs.workloads import build_pod, idle, wait_for_reason
+from tests.cri.programs.workloads import build_pod, build_service, idle, wait_for_reason
 from tests.platforms import needs
 
 MOUNT = {"name": "data", "mountPath": "/data"}
@@ -88,8 +88,9 @@ async def test_the_kubelet_follows_no_symlink_out_of_a_volume(container, message
 
 def test_a_mount_point_is_not_created_outside_of_its_volume(tmp_path):
     (tmp_path / "volume").mkdir()
-    with pytest.raises(ValueError, match="must stay inside"):
-        make_directories(tmp_path / "volume", "../other")
+    for path in ("../other", str(tmp_path / "other")):
+        with pytest.raises(ValueError, match="must stay inside"):
+            make_directories(tmp_path / "volume", path)
 
 
 def test_a_host_path_with_backslashes_names_no_provisioned_directory():
@@ -147,3 +148,24 @@ async def test_the_client_loses_access_even_if_the_deleted_object_is_created_aga
             await pod.client.get("pod/web")
         with pytest.raises(ApiError, match="Unauthorized"):
             await pod.client.logs("web", container="main")
+
+
+@pytest.mark.parametrize(("has_links", "names"), [(True, ["WEB_SERVICE_HOST"]), (False, [])])
+async def test_a_pod_gets_variables_only_for_tcp_services_with_a_cluster_ip(has_links, names):
+    services = (
+        build_service(),
+        build_service("pods", clusterIP="None"),
+        build_service("dns", ports=[{"port": 53, "protocol": "UDP"}]),
+    )
+    async with run_pod(*services, build_pod(spec={"enableServiceLinks": has_links})) as (_, pod):
+        assert [each for each in pod.environment if each.endswith("_SERVICE_HOST")] == names
+
+
+async def test_a_coroutine_gets_no_host_path_and_needs_no_unused_volume(tmp_path):
+    volumes = [
+        {"name": "data", "hostPath": {"path": str(tmp_path)}},
+        {"name": "unused", "configMap": {"name": "absent"}},
+    ]
+    async with run_pod(build_pod(spec={"volumes": volumes}, volumeMounts=[MOUNT])) as (_, pod):
+        with pytest.raises(KeyError, match="is in no volume"):
+            pod.path("/data")

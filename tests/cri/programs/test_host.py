@@ -1,13 +1,17 @@
 """Programs leave their host alone."""
 
+import os
 import subprocess
 import sys
+import tempfile
 from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from kube import Cluster, ImageRule
+from kube.cri.programs import directories
 from kube.cri.programs.directories import PodDirectories
 from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
@@ -43,3 +47,16 @@ def test_only_the_directories_of_ended_processes_are_removed():
         later.ensure_pod_dir("a")
         assert in_use.exists()
         assert not abandoned.exists()
+
+
+@needs.file_modes
+def test_the_directories_of_other_users_stay(tmp_path, monkeypatch):
+    foreign = tmp_path / "kube-pods-foreign"
+    foreign.mkdir()
+    (foreign / "owner").write_text("ended")
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr(directories, "has_process_exited", "ended".__eq__)
+    monkeypatch.setattr(Path, "lstat", lambda _: SimpleNamespace(st_uid=os.geteuid() + 1))
+    with closing(PodDirectories()) as own:
+        own.ensure_pod_dir("a")
+    assert foreign.exists()

@@ -104,3 +104,30 @@ def test_a_rules_references_are_expanded_and_those_of_a_shell_stay():
 def test_a_commands_virtual_environment_comes_first_in_its_path():
     rule = ImageRule(image="web", command="celery", venv="env")
     assert build_base_environment(rule, {})["PATH"].startswith(rule.venv)
+
+
+def test_a_plain_command_gets_the_hosts_variables_unchanged():
+    added = {"PYTHONIOENCODING": "utf-8"} if os.name == "nt" else {}
+    assert build_base_environment(ImageRule(image="web", **COMMAND), {"A": "b"}) == {"A": "b", **added}
+
+
+def test_a_host_image_starts_in_a_volume_only_on_request():
+    config = ContainerConfig("main", "web", "", mounts=(Mount("/", "/host"),))
+    rule = ImageRule(image="web", **IMAGE)
+    assert not ProcessSpec(
+        rule, config, ports=[], host_port=int, peers=PeerDirectory(), node_variables={}
+    ).directory
+
+
+@pytest.mark.parametrize(
+    ("text", "needs_own_port"),
+    [("$(DB_SERVICE_HOST)", True), ("$(DB_SERVICE_HOST):$(DB_SERVICE_PORT)", False), ("$(DB)", False)],
+)
+def test_a_services_host_without_its_port_needs_the_services_own_port(text, needs_own_port):
+    envs = (("DB_SERVICE_HOST", "127.0.0.1"), ("DB_SERVICE_PORT", "1"), ("DB", "shop"))
+    message, _ = build({**COMMAND, "environment": {"A": text}}, envs=envs).describe_rewriting()
+    assert ("this node has no Services" in message) == needs_own_port
+
+
+def test_a_host_image_may_take_its_whole_command_from_the_pod():
+    assert build({"host_image": True}, command=(sys.executable, "-V")).command[1:] == ["-V"]

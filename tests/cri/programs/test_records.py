@@ -2,12 +2,16 @@
 
 from contextlib import AsyncExitStack
 
+import msgspec
 import pytest
 
-from kube import ApiError, Cluster
+from kube import ApiError, Cluster, ImageRule
 from kube.actors.runtime.system import ActorSystem
+from kube.api.types.core_v1 import Pod
+from kube.api.types.node_v1 import RuntimeClass
 from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.program_records import ProgramRecords
 from tests.apiserver.conftest import store as store  # noqa: PLC0414  # a fixture
@@ -121,3 +125,20 @@ async def test_records_are_inferred_from_pods_unless_the_user_deleted_them(is_of
             await wait_for_reason(cluster.client, "MissingProgram")
         else:
             await cluster.client.wait_for("pod/web")
+
+
+def test_only_programs_that_have_run_and_are_missing_are_inferred():
+    ids = {"lost": PROGRAM_ID_PREFIX, "kept": PROGRAM_ID_PREFIX, "simulated": "1"}
+    spec = {"containers": [{"name": each, "image": each} for each in ids]}
+    status = {"containerStatuses": [{"name": name, "containerID": each} for name, each in ids.items()]}
+    records = ProgramRecords([ImageRule(image="kept", run=idle)])
+    assert [*records.infer_from_pods([msgspec.convert({"spec": spec, "status": status}, Pod)]).values()] == [
+        "lost"
+    ]
+    assert records.select_foreign([RuntimeClass(handler="gvisor")]) == {}
+
+
+async def test_a_server_without_runtime_classes_has_no_records():
+    async with Cluster(nodes=0) as cluster:
+        cluster.faults.fail(status=404, resource="runtimeclasses")
+        assert not await ProgramRecords(()).explain_missing_program(cluster.client, "web", is_simulated=True)

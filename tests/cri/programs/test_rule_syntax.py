@@ -2,11 +2,14 @@
 
 import json
 import sys
+from importlib.machinery import PathFinder
+from pathlib import Path
 
 import pytest
 
 from kube import Cluster, ImageRule
 from kube.apimachinery.config_files import ConfigurationError
+from kube.cri.programs import bootstrap
 from kube.cri.programs.preflight import check_rules
 from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 
@@ -48,6 +51,7 @@ def test_a_files_directories_are_relative_to_it_and_its_most_specific_image_wins
         ("{comand: c}", "comand"),
         ("sh -c 'a", "can't be parsed"),
         ("sh\xa0-c a", "no-break space"),
+        ("{command: sh\xa0-c}", "no-break space"),
     ],
 )
 def test_a_wrong_rule_is_named_with_its_line(text, message):
@@ -89,3 +93,45 @@ def test_a_packaged_application_is_not_started_again_for_a_module(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     with pytest.raises(ConfigurationError, match="packaged application"):
         check_rules([ImageRule(image="web", app="json:loads")])
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"image": "", "command": "a"}, "needs an image"),
+        ({"image": "host:///bin/date", "host_image": True}, "already names a program"),
+        ({"run": print, "host_image": True}, "starts no process"),
+        ({"address": "a:1", "directory": "a"}, "starts no process"),
+    ],
+)
+def test_fields_that_contradict_each_other_are_refused(fields, message):
+    with pytest.raises(ValueError, match=message):
+        ImageRule(**{"image": "web", **fields})
+
+
+@pytest.mark.parametrize("text", ["=a", "web= "])
+def test_a_flag_needs_an_image_and_a_program(text):
+    with pytest.raises(ValueError, match="a rule is IMAGE=COMMAND"):
+        parse_rule_shorthand(text)
+
+
+def test_a_rule_that_can_run_passes_the_check(tmp_path):
+    (tmp_path / "main.py").touch()
+    command = [sys.executable, "$(POD_PORT_80) $(POD_PORTS) $(SHARD_1)"]
+    rules = {"command": command}, {"app": "main.py:app", "directory": tmp_path}, {"host_image": True}
+    check_rules([ImageRule(image="web", **each) for each in rules], strict=True)
+
+
+@pytest.mark.parametrize(
+    ("tag", "message"),
+    [(sys.implementation.cache_tag, "there is no module watchdog"), ("other", "install kube-actors there")],
+)
+def test_an_application_gets_neither_the_scripts_neighbours_nor_packages_of_another_python(
+    monkeypatch, tag, message
+):
+    monkeypatch.setattr(sys, "path", [str(Path(bootstrap.__file__).parent)])
+    monkeypatch.setattr(sys, "argv", ["", "--check", "watchdog:app"])
+    monkeypatch.setattr(bootstrap, "find_spec", PathFinder.find_spec)
+    monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, tag)
+    with pytest.raises(SystemExit, match=message):
+        bootstrap.main()

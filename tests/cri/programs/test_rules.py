@@ -7,6 +7,7 @@ from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 from kube.cri.programs.rules import (
     ImageRule,
     find_image_rule,
+    has_rule,
     sort_by_specificity,
 )
 
@@ -26,6 +27,7 @@ REWRITER = PortAndPathRewriter(
         ("nginx", "nginx:1.27", True),
         ("docker.io/library/nginx", "nginx", True),
         ("hook", "example.com/hook", False),
+        ("*", "Not Valid", True),
         ("*/hook", "example.com/hook:v3", True),
     ],
 )
@@ -108,6 +110,7 @@ def test_variables_with_the_pods_own_ports_and_paths_are_rewritten(given, expect
         {"REPORT_LIMIT": "8443", "MAX_IMPORTS": "8443", "HTTP_TIMEOUT": "8443"},
         {"DB_PORT": "8443", "DB_HOST": "db"},
         {"ERROR_8443": "a"},
+        {"DB_PORT_1_TCP_PORT": "8443", "DB_PORT_1_TCP_ADDR": "127.0.0.1"},
         {"GREETING": "over 8443 files are in /tls today"},
         {"API_PREFIX": "/tls"},
     ],
@@ -145,3 +148,29 @@ def test_a_relative_url_is_no_path_of_a_volume():
     given = {"MEDIA_URL": "/media/", "MEDIA_ROOT": "/media/", "DB_URL": "sqlite:////media/db"}
     rewritten = PortAndPathRewriter((), int, {"/media": "/host"}).rewrite_environment(given)
     assert rewritten == {"MEDIA_URL": "/media/", "MEDIA_ROOT": "/host/", "DB_URL": "sqlite:////host/db"}
+
+
+@pytest.mark.parametrize(
+    ("name", "other"),
+    [("PORT", "HOST"), ("A_PORT", "A_ADDR"), ("A_TCP_PORT", "B"), ("A_TCP_PORTS", "A_TCP_ADDR")],
+)
+def test_an_unrelated_host_does_not_keep_a_port_in_place(name, other):
+    assert REWRITER.rewrite_environment({name: "8443", other: "db"})[name] == "18443"
+
+
+def test_a_container_without_ports_and_volumes_keeps_its_arguments():
+    assert PortAndPathRewriter((), int, {}).rewrite_arguments(["/a", "--port="]) == ["/a", "--port="]
+
+
+def test_asking_for_a_rule_imports_nothing():
+    assert has_rule([ImageRule(image="python://*")], "python://absent:main")
+
+
+def test_each_program_has_its_kind():
+    rules = {"host_image": True, "app": "a:b"}, {"run": print}, {"app": "a:b"}, {"command": "a"}
+    assert [ImageRule(image="web", **each).kind for each in rules] == [
+        "image",
+        "coroutine",
+        "module",
+        "command",
+    ]

@@ -22,7 +22,8 @@ async def get_event(cluster):
 async def test_one_event_and_why_name_everything_that_is_missing():
     pod = build_pod(resources={"limits": {"cpu": "1"}}, livenessProbe={"exec": {"command": ["pg_isready"]}})
     pod["spec"]["containers"] += [{"name": "second", "image": "web"}, {"name": "typo", "image": "wbe"}]
-    async with Cluster(programs={"web": idle}, manifests=[POLICY, pod]) as cluster:
+    unrelated = POLICY.replace("deny", "other").replace("{}", "{matchLabels: {app: db}}")
+    async with Cluster(programs={"web": idle}, manifests=[POLICY, unrelated, pod]) as cluster:
         event = await get_event(cluster)
         assert event.count == 1
         assert event.message.split("; ") == [
@@ -54,9 +55,12 @@ async def test_the_variables_that_a_host_program_does_not_get_are_named_without_
     assert message.startswith("in main, LD_PRELOAD, PATH can be set only by the image rule")
 
 
-async def test_many_services_do_not_open_a_listener_each():
+async def test_many_services_do_not_open_a_listener_each_for_a_coroutine():
     services = [build_service(f"tenant-{number}") for number in range(51)]
-    async with Cluster(programs={"web": idle}, manifests=[*services, build_pod()]) as cluster:
+    programs = {"web": idle, "process": [sys.executable, "-V"]}
+    pods = [build_pod(), build_pod("process", image="process", spec={"restartPolicy": "Never"})]
+    async with Cluster(programs=programs, manifests=[*services, *pods]) as cluster:
+        await cluster.client.wait_for("pod/process", "Succeeded")
         assert "no variables for Services" in (await get_event(cluster)).message
 
 

@@ -16,7 +16,7 @@ from kube.cri.interface import (
 )
 from kube.cri.linux import HOST_NETWORK
 from kube.cri.simulated.behaviour import PREFIX
-from kube.cri.simulated.images import MAX_IMAGES, build_fake_image, full_image_name
+from kube.cri.simulated.images import MAX_IMAGES, SimulatedImages, build_fake_image, full_image_name
 from tests.cri.conftest import Rig
 
 
@@ -172,3 +172,19 @@ async def test_containers_use_what_their_annotations_say(rig: Rig):
 async def test_an_unknown_amount_is_refused(rig: Rig):
     with pytest.raises(RuntimeServiceError, match="not a CPU quantity"):
         await rig.container(await rig.sandbox(cpu_usage="much"))
+
+
+async def test_without_programs_a_command_succeeds_and_a_container_can_be_removed(rig: Rig):
+    container = await rig.container(await rig.sandbox())
+    assert (await rig.runtime.exec_sync(container, ["false"], 1)).exit_code == 0
+    await rig.runtime.remove_container(container)
+    assert (await rig.status()).containers == ()
+
+
+def test_a_pull_that_may_fail_or_take_time_is_not_instant():
+    specs = (
+        ImageSpec("web"),
+        ImageSpec("web:404"),
+        ImageSpec("web", annotations={f"{PREFIX}image-pull-delay": "1s"}),
+    )
+    assert [SimulatedImages(None, None).is_pull_instant(each) for each in specs] == [True, False, False]

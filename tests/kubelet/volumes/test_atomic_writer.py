@@ -1,5 +1,7 @@
 """Files of volumes change all at once."""
 
+import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -56,7 +58,7 @@ def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "path",
-    ["", "/etc/passwd", "../a", "a/../../b", "..a", ".", "./..data", "a" * 256, "a/" * 2049],
+    ["", "/etc/passwd", "../a", "a/../../b", "a/../b", "..a", ".", "./..data", "a" * 256, "a/" * 2049],
     ids=lambda path: path[:12],
 )
 def test_a_path_that_leads_out_or_is_too_long_is_refused(tmp_path: Path, path: str) -> None:
@@ -73,3 +75,21 @@ def test_names_that_differ_only_in_case_are_never_merged(tmp_path: Path) -> None
     else:
         write_files(tmp_path / "volume", files(Key="1", key="2"), NOW)
         assert shown(tmp_path / "volume") == {"Key": "1", "key": "2"}
+
+
+def test_without_symlinks_only_changed_files_are_replaced(tmp_path: Path, monkeypatch) -> None:
+    def refuse(*_):
+        raise OSError(errno.EPERM, "no symlinks")
+
+    monkeypatch.setattr(Path, "symlink_to", refuse)
+    write_files(tmp_path, files(a="1", b="2"), NOW)
+    os.utime(tmp_path / "a", (NOW, NOW))
+    write_files(tmp_path, files(a="1", b="3"), NOW)
+    assert (shown(tmp_path), (tmp_path / "a").stat().st_mtime) == ({"a": "1", "b": "3"}, NOW)
+
+
+def test_a_file_system_that_ignores_case_takes_distinct_names(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)  # the path "." exists in both cases
+    assert write_files(Path(), files(a="1", B="2"), NOW)
+    with pytest.raises(ValueError, match="ignores case"):
+        write_files(Path(), files(a="1", A="2"), NOW)

@@ -47,6 +47,7 @@ async def test_data_stays_until_its_released_volume_is_deleted_by_its_policy(
         found = await resolve_pvc(client, "default", "data", no_program, volumes)
     assert found == ResolvedVolume(folder, read_only=False, is_managed=is_old)
     assert volumes.list_orphaned_directories([]) == ([] if is_old else [folder.name])
+    assert volumes.list_orphaned_directories([folder.name]) == []
 
     def with_spec(volume: PersistentVolume, **changes) -> PersistentVolume:
         return replace(volume, spec=replace(volume.spec, **changes))

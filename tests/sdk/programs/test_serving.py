@@ -3,15 +3,18 @@
 import asyncio
 import logging
 import signal
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import aiohttp
 import pytest
 from aiohttp import web
 
 from kube import Cluster
+from kube.sdk.programs.logger import create_logger
+from kube.sdk.programs.serving import serve as serve_application
 from kube.simulation import LoopClock, run
 from tests.cri.programs.workloads import READY_WHEN_LISTENING, build_pod, build_service, idle
+from tests.store.waiting import until
 
 
 def build_aiohttp_app(respond):
@@ -133,3 +136,64 @@ def test_the_host_chooses_whether_hooks_and_grace_periods_apply_at_shutdown(limi
         return [round(cancellations[0] - began), round(asyncio.get_running_loop().time() - began)]
 
     assert run(main()) == expected
+
+
+def start_asgi(app, lines, is_killed=bool):
+    logger = create_logger("web", lambda text, _: lines.append(text.partition("\n")[0]))
+    return asyncio.create_task(serve_application(app, ("127.0.0.1", 0), logger, is_killed))
+
+
+async def wait_until_serving(caplog):
+    caplog.set_level(logging.INFO, "uvicorn.error")
+    await until(lambda: "Uvicorn running" in caplog.text, pause=0.005)
+
+
+RAISED = "ERROR the application has raised an exception"
+
+
+@pytest.mark.parametrize("phase", ["startup", "shutdown"])
+@pytest.mark.parametrize("raises", [True, False])
+async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, caplog):
+    async def app(_, receive, send):
+        while (await receive())["type"] != f"lifespan.{phase}":
+            await send({"type": "lifespan.startup.complete"})
+        try:
+            if raises:
+                raise ValueError("no database")
+        finally:
+            await send({"type": f"lifespan.{phase}.failed", "message": "no database"})
+
+    task = start_asgi(app, lines := [])
+    if phase == "shutdown":
+        await wait_until_serving(caplog)
+        task.cancel()
+    with pytest.raises(RuntimeError if phase == "startup" else asyncio.CancelledError):
+        await task
+    assert lines == [RAISED if raises else f"ERROR lifespan.{phase}.failed: no database"]
+
+
+@pytest.mark.parametrize("is_killed", [True, False], ids=["killed", "stopped while it starts"])
+async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed, caplog):
+    waiting, ended, kill = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def app(_, receive, send):
+        await receive()
+        if is_killed:
+            await send({"type": "lifespan.startup.complete"})
+        waiting.set()
+        with suppress(asyncio.CancelledError):
+            lines.append(await receive())
+        if is_killed:
+            await send({"type": "lifespan.shutdown.failed", "message": "cancelled"})
+        ended.set()
+
+    task = start_asgi(app, lines := [], kill.is_set)
+    if is_killed:
+        await wait_until_serving(caplog)
+        kill.set()
+    await waiting.wait()
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    await ended.wait()
+    assert lines == []

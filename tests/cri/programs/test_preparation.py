@@ -1,0 +1,84 @@
+"""What a node gives a process before it starts."""
+
+import asyncio
+import socket
+import sys
+from contextlib import aclosing, closing
+from types import SimpleNamespace
+
+import pytest
+
+from kube import ImageRule
+from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
+from kube.cri.programs import api_access
+from kube.cri.programs.control import ControlClient, ControlServer
+from kube.cri.programs.launcher import ACCOUNT_PATH
+from kube.cri.programs.ports import PortPool
+from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.programs.running import ProgramPod
+from tests.actors.network.service_listeners import world as objects
+from tests.clock import FakeClock
+
+SHOW = "import os; print(os.environ.get('HOME') == 'own', 'KUBE_PROGRAM_CONTROL' in os.environ)"
+
+
+async def run_process(pod, *, name="main", host_image=False, **container):
+    rule = ImageRule(image="web", command=[sys.executable, "-S", "-c", SHOW], host_image=host_image)
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
+        runner.add_pod(pod)
+        config = ContainerConfig(name, "web", "", **container)
+        program = await runner.start(rule, PodSandboxConfig("web", pod.uid, "default"), config, id)
+        await program.task
+        if host_image:
+            with pytest.raises(RuntimeServiceError, match="not running"):
+                await program.execute(rule.argv, None)
+    return program
+
+
+@pytest.mark.parametrize("host_image", [True, False])
+async def test_only_a_host_image_has_its_own_home_and_ports_and_runs_further_commands(host_image):
+    with closing(PortPool()) as pool:
+        ports, envs = (("", pool.allocate()),), (("HOME", "own"),)
+        program = await run_process(
+            ProgramPod("web", "default"), host_image=host_image, ports=ports, envs=envs
+        )
+    assert program.log.read_line(0).text.decode().split() == [str(host_image)] * 2
+    assert bool(program.fixed_ports) == bool(program.execute) == host_image
+
+
+@pytest.mark.parametrize(
+    ("container", "reasons"),
+    [({}, ["PortInUse"]), ({"name": "init"}, []), ({"args": ("kube", "program", "a:b")}, [])],
+)
+async def test_a_used_target_port_is_reported_only_for_a_process_that_may_need_it(container, reasons):
+    events = []
+    pod = ProgramPod(
+        "web", "default", objects.pod("web"), record_event=lambda *event: events.append(event[1])
+    )
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        pod.target_ports = frozenset(server.getsockname()[1:])
+        await run_process(pod, **container)
+    assert events == reasons
+
+
+@pytest.mark.parametrize(
+    ("path", "platform", "is_launched"),
+    [(ACCOUNT_PATH, "linux", True), (ACCOUNT_PATH, "darwin", False), ("/data", "linux", False)],
+)
+def test_the_launcher_needs_linux_and_a_service_account(tmp_path, monkeypatch, path, platform, is_launched):
+    monkeypatch.setattr(api_access, "sys", SimpleNamespace(platform=platform, executable="python"))
+    container = ContainerConfig("main", "web", "", mounts=(Mount(path, "/host"),))
+    assert bool(api_access.build_launcher_prefix(container, tmp_path)) == is_launched
+
+
+async def test_a_request_on_the_control_channel_fails_when_the_cluster_stops():
+    async def hang():
+        received.set()
+        await asyncio.Event().wait()
+
+    received = asyncio.Event()
+    async with aclosing(ControlServer()) as server:
+        request = asyncio.create_task(ControlClient(await server.register({"hang": hang})).call("hang"))
+        await received.wait()
+    with pytest.raises(ConnectionError):
+        await request

@@ -1,0 +1,71 @@
+"""What ``kube program`` makes of ``MODULE:NAME``."""
+
+import logging
+import signal
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from kube.sdk.programs.container import run_program
+from kube.sdk.programs.entry_point import load_entry_point
+
+SOURCE = """
+from aiohttp import web
+aiohttp = web.Application()
+def wsgi(environment, respond): pass
+async def asgi(scope, receive, send): pass
+def nothing(): pass
+def number(): return 3
+async def main(): return 4
+async def run(pod): return len(pod.path("/data").name) + pod.port(1)
+"""
+
+
+@pytest.fixture(autouse=True)
+def module(tmp_path, monkeypatch):
+    (tmp_path / "shop.py").write_text(SOURCE)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    handler = signal.getsignal(signal.SIGTERM)
+    yield
+    signal.signal(signal.SIGTERM, handler)
+
+
+@pytest.mark.parametrize(
+    ("target", "outcome"),
+    [
+        ("shop.py:nothing()", "^0$"),
+        ("shop.py:number()", "^3$"),
+        ("shop.py:main()", "^4$"),
+        ("shop.py:run", "^5$"),
+        ("shop.py:main", "To call a factory or a main function"),
+        ("shop.py:a-b", "name the program as"),
+        ("shop", "name the program as"),
+    ],
+)
+def test_a_program_exits_with_its_code_or_an_explanation_and_no_traceback(target, outcome, capsys):
+    with pytest.raises(SystemExit, match=outcome):
+        run_program(target, ())
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize(
+    ("name", "host", "args", "address"),
+    [
+        ("aiohttp", "::", "", ("::", 8000)),
+        ("wsgi", "0.0.0.0", "--host ::1 --port 1", ("::1", 1)),
+        ("asgi", "127.0.0.1", "--host ::1 --reload", ("127.0.0.1", 8000)),
+    ],
+)
+async def test_an_application_takes_its_address_from_the_arguments(name, host, args, address, caplog):
+    async def serve(_, port):
+        served.append((pod.host, port))
+
+    served = []
+    pod = SimpleNamespace(
+        host=host, args=args.split(), environment={}, logger=logging.getLogger(), serve=serve
+    )
+    await load_entry_point(f"shop.py:{name}")(pod)
+    assert served == [address]
+    assert ("are ignored" in caplog.text) == ("--reload" in args)
