@@ -56,7 +56,7 @@ class EndpointBalancer:
     def order_endpoints(self, client: str, endpoints: Sequence[Address], now: float) -> tuple[Address, ...]:
         """Returns all endpoints in the order in which to try them."""
         order = self._rng.sample(endpoints, len(endpoints))
-        if not self.affinity_seconds:
+        if not self.affinity_seconds or not order:
             return tuple(order)
         known, since = self._clients.get(client, (None, now))
         if known in endpoints and now - since <= self.affinity_seconds:

@@ -15,6 +15,7 @@ NODE_PORTS = (
     {"name": "b", "port": 2, "targetPort": "udp", "nodePort": 30080, "protocol": "UDP"},
     {"name": "c", "port": 3, "targetPort": "http", "nodePort": 30080},
 )
+AFFINITY = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 60}}}
 NO_PODS = "The Service web selects app=web, but no running pod has these labels."
 NO_HOSTNAME = "no pod has the hostname one and the subdomain web (a StatefulSet's serviceName)"
 
@@ -33,6 +34,7 @@ def list_reasons(caplog):
     [
         ("web", [], ["there is no Service web in the namespace default"]),
         ("web", [service()], [NO_PODS]),
+        ("web", [service(**AFFINITY)], [NO_PODS]),
         ("web", [service(), pod("web")], []),
         (
             "web",
