@@ -327,13 +327,15 @@ async def test_a_running_pods_own_resources_change_only_if_its_node_can_do_that(
     assert (await api.update(wanted, subresource="resize")).spec.resources == sized("2")
 
 
-async def test_a_mirror_pod_may_have_volumes_but_no_token(api):
+async def test_a_mirror_pod_may_have_volumes_but_no_token_or_secret(api):
     mirror = partial(pod, annotations={"kubernetes.io/config.mirror": "x"}, node_name="n")
     await api.create(
         mirror("a", volumes=(Volume(name="a"), Volume(name="b", projected=ProjectedVolumeSource())))
     )
     with_token = mirror("b", volumes=(await api.create(pod())).spec.volumes)
     assert "may not use ServiceAccountToken" in await refused(api.create(with_token))
+    with_secret = mirror("c", image_pull_secrets=(LocalObjectReference(name="s"),))
+    assert "may not reference secrets" in await refused(api.create(with_secret))
 
 
 async def test_a_copied_token_volume_is_mounted_and_not_added_again(api):

@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
+from kube.api.helpers.references import pod_secret_names
 from kube.api.types import core_v1 as v1
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import (
@@ -117,9 +118,9 @@ class ServiceAccountAdmission:
 def _mirror_pod_error(spec: v1.PodSpec) -> str:
     if spec.service_account_name:
         return "a mirror pod may not reference service accounts"
+    if any(pod_secret_names(v1.Pod(spec=spec))):
+        return "a mirror pod may not reference secrets"
     for volume in spec.volumes:
-        if volume.secret is not None:
-            return "a mirror pod may not reference secrets"
         if volume.projected is not None and any(
             source.service_account_token is not None for source in volume.projected.sources
         ):
