@@ -2,6 +2,7 @@ import asyncio
 import logging
 import socket
 import threading
+import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from http.server import HTTPServer, ThreadingHTTPServer
 from wsgiref.simple_server import make_server
@@ -200,3 +201,26 @@ async def test_a_containers_jobs_and_reports_without_an_error_do_not_fail_the_te
     for error in (None, asyncio.CancelledError()):
         asyncio.get_running_loop().call_exception_handler({"handle": None, "exception": error})
     assert "raised" not in get_timeline()
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_jobs_that_have_succeeded_still_run_or_were_cancelled_are_no_failures():
+    executor = ThreadPoolExecutor(1)
+    done, running, waiting = (executor.submit(time.sleep, each) for each in (1, 100, 1))
+    await asyncio.sleep(2)
+    assert (done.done(), running.running(), waiting.cancel()) == (True, True, True)
+
+
+def test_a_library_coroutine_that_the_test_has_started_fails_it():
+    async def test():
+        tasks.append(asyncio.create_task(asyncio.open_connection("localhost", 80)))
+        await asyncio.sleep(1)
+
+    tasks = []
+    with pytest.raises(ConnectionRefusedError):
+        simulate(test)
+
+
+def test_a_containers_failed_task_is_logged_with_its_name(caplog):
+    simulate(lambda: Container(start_failing_tasks))
+    assert "container web" in caplog.text

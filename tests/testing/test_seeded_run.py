@@ -78,3 +78,8 @@ def test_the_note_names_only_the_unused_rules_and_the_images_without_one():
     usage.rules, usage.images = [ImageRule(image=each, app="a:b") for each in ("web", "typo")], {"web", "db"}
     (note,) = usage.describe_unused_rules()
     assert '"typo" matched no image, and these images ran no code: db.' in note
+
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_the_fixture_has_a_cluster_without_any_settings(kube_cluster):
+    assert list(kube_cluster.nodes) == ["node-0"]

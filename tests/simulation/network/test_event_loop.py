@@ -129,3 +129,34 @@ def test_a_later_error_mentions_the_first_refusal_that_was_caught():
         call_loop(main)
     with pytest.raises(UnsupportedIOError, check=lambda error: not hasattr(error, "__notes__")):
         call_loop(lambda loop: loop.add_reader())
+
+
+def test_the_servers_and_transports_of_a_killed_container_close_without_errors(caplog):
+    async def serve():
+        (server,) = await listen_on(asyncio.get_running_loop(), "localhost")
+        _, writer = await asyncio.open_connection("localhost", 80)
+        writer.transport.pause_reading()
+        writer.write(bytes(10**6))
+        handles.extend([writer.transport.resume_reading, writer.transport.abort, server.close])
+        container.kill()
+
+    async def main(_):
+        nonlocal container
+        await (container := Container(serve))
+        for each in handles:
+            each()
+
+    container, handles = None, []
+    call_loop(main)
+    assert not caplog.text
+
+
+def test_a_probe_that_closes_early_is_not_in_the_timeline():
+    async def main(loop):
+        await listen_on(loop, "localhost")
+        probe = loop.network.connect_from_node(loop.network.test_host, ("127.0.0.1", 80))
+        probe.send(b"x")
+        probe.close()
+        assert get_timeline() == ""
+
+    call_loop(main)

@@ -3,11 +3,24 @@
 import asyncio
 import logging
 import socket
+import time
 
 import pytest
 
+from kube import Cluster
 from kube.api.helpers.pods import is_pod_ready
-from tests.simulation.network.pods import add_pod, add_service, call, get_timeline, now, simulation, start_in
+from kube.simulation import LoopClock
+from tests.cri.programs.workloads import build_pod
+from tests.simulation.network.pods import (
+    add_pod,
+    add_service,
+    call,
+    get_timeline,
+    now,
+    serve_lines,
+    simulation,
+    start_in,
+)
 
 pytestmark = simulation
 
@@ -261,3 +274,54 @@ async def test_policies_and_partitions_leave_a_pods_calls_to_itself_alone(kube_c
     assert await call("web") == "timeout"
     with kube_cluster.faults.partition("app=web"):
         assert await start_in("web", call("web.default")) == "web"
+
+
+async def test_a_load_balancer_admits_only_its_source_ranges(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    await add_service(kube_cluster, "web", type="LoadBalancer", loadBalancerSourceRanges=["10.0.0.0/8"])
+    status = {"status": {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}]}}}
+    await kube_cluster.client.patch("service/web", status, subresource="status")
+    await asyncio.sleep(2)
+    assert [await start_in("web", call("203.0.113.1")), await call("203.0.113.1")] == ["web", "timeout"]
+    assert "times)" not in get_timeline()
+
+
+async def test_beside_a_second_cluster_only_pods_resolve_names(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    await add_service(kube_cluster, "web")
+    async with Cluster(clock=LoopClock(time.time()), nodes=0, programs={"lines": serve_lines}):
+        start = now()
+        await start_in("web", asyncio.get_running_loop().getaddrinfo("web.default", 80))
+        assert now() - start < 0.002
+        with pytest.raises(socket.gaierror, match="several clusters"):
+            await call("web")
+
+
+async def test_a_node_that_is_cut_from_the_api_learns_of_no_new_service(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    await add_pod(kube_cluster, "client", 1)
+    await kube_cluster.fail_node("node-1", "partition")
+    await add_service(kube_cluster, "web", type="NodePort", ports=[{"port": 8080, "nodePort": 30080}])
+    node_ip = (await kube_cluster.client.get("pod/client")).status.host_ip
+    with pytest.raises(ConnectionRefusedError):
+        await start_in("web", call(node_ip, 30080))
+    assert await start_in("client", call("web", 8080)) == "timeout"
+
+
+async def test_a_dead_node_with_a_simulated_pod_causes_no_error(kube_cluster, caplog):
+    await add_pod(kube_cluster, "web")
+    await add_pod(kube_cluster, "nginx", image="nginx")
+    await kube_cluster.kill_node("node-0")
+    await add_service(kube_cluster, "web")
+    assert await call("web") == "timeout"
+    assert not [each for each in caplog.records if each.levelno >= logging.ERROR]
+
+
+async def look_up_unknown_name(pod):
+    assert await pod.address("later", 80) == ("later", 80)
+
+
+@pytest.mark.kube_simulation(seeds=1, programs={"web": look_up_unknown_name})
+async def test_a_pod_gets_the_address_of_a_service_that_does_not_exist_yet(kube_cluster):
+    await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}))
+    await kube_cluster.client.wait_for("pod/web", "Succeeded")

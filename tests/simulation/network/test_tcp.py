@@ -4,6 +4,7 @@ import asyncio
 import errno
 import socket
 import struct
+from contextvars import ContextVar, copy_context
 
 import pytest
 
@@ -115,6 +116,13 @@ def read(end):
             [LOST, TIMED_OUT, "reset, because server had closed the connection"],
         ),
         ("client.keepalive client.no_keepalive cut 100", None, []),
+        ("cut client.send client.send 900", None, [LOST]),
+        ("cut client.fin heal 5 cut client.fin 1000", None, []),
+        (
+            "client.keepalive cut 36 client.nodelay 8",
+            errno.ETIMEDOUT,
+            ["timed out, because 3 keepalive probes were lost"],
+        ),
         ("cut 10000", None, []),
         ("client.keepalive cut client.send 100", None, [LOST]),
         ("client.keepalive client.timeout 100", None, []),
@@ -181,3 +189,29 @@ def test_a_full_window_takes_no_more():
             client.send(b"x")
 
     run(main())
+
+
+@pytest.mark.parametrize(("meanwhile", "calls"), [("", 1), ("read", 0), ("remove", 0), ("replace", 1)])
+def test_a_reader_is_called_only_while_it_is_registered_and_has_data(meanwhile, calls, caplog):
+    async def main():
+        link, owner, seen = Link(), ContextVar("owner"), []
+        await link.play("server.send")
+        watcher = link.client.reader
+
+        def register(name):
+            owner.set(name)
+            watcher.callback = copy_context(), lambda: seen.append((owner.get(), read(link.client))), ()
+            watcher.schedule()
+
+        register("first")
+        if meanwhile == "read":
+            read(link.client)
+        elif meanwhile == "remove":
+            watcher.callback = None
+        elif meanwhile == "replace":
+            register("second")
+        await asyncio.sleep(1)
+        assert seen == [(owner.get(), b"x")] * calls
+
+    run(main())
+    assert not caplog.text

@@ -8,6 +8,8 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from functools import partial
+from types import ModuleType
 
 import pytest
 
@@ -206,3 +208,16 @@ def test_ctrl_c_is_not_replaced_by_an_earlier_refusal():
 def test_a_module_that_cannot_be_fresh_is_refused(name):
     with pytest.raises(ValueError, match=f"fresh_modules .*{name}"):
         run(asyncio.sleep(0), patch=True, fresh_modules=[name])
+
+
+def test_a_library_may_lack_what_the_table_replaces_or_change_it_between_runs(monkeypatch):
+    async def test():
+        assert not hasattr(library, "Consumer")
+        return library.Producer()
+
+    monkeypatch.setitem(sys.modules, "zmq", ModuleType("zmq"))
+    monkeypatch.setitem(sys.modules, "confluent_kafka", library := ModuleType("confluent_kafka"))
+    for version in (1, 2):
+        library.Producer = partial(int, version)
+        with pytest.warns(RuntimeWarning, match="confluent-kafka connects from C"):
+            assert simulate(test) == version

@@ -8,13 +8,14 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 
 import anyio
 import pytest
 
 from kube.simulation.loop import UnsupportedIOError
 from kube.simulation.patches import scheduler
+from kube.simulation.scope import use_real_functions
 from tests.simulation.patches.runs import Container, simulate, simulation
 
 LOCKS = {"Lock": threading.Lock(), "RLock": threading.RLock(), "Condition": threading.Condition()}
@@ -352,3 +353,40 @@ async def test_sqlite_keeps_the_users_class_of_connection():
 
     with closing(sqlite3.connect(":memory:", factory=Connection)) as database:
         assert database.execute("SELECT 1") == (1,)
+
+
+@pytest.mark.parametrize("place", ["debugger", "real call"])
+def test_a_thread_that_may_wait_on_real_time_is_not_stuck(monkeypatch, place):
+    def wait():
+        gate = _thread.allocate_lock()
+        gate.acquire()
+        with use_real_functions() if place == "real call" else nullcontext():
+            monkeypatch.setattr(scheduler, "_MAX_IDLE_CHECKS", 3)
+            gate.acquire(timeout=0.3)
+            monkeypatch.setattr(scheduler, "_MAX_IDLE_CHECKS", 10**6)
+        return "continued"
+
+    async def test():
+        threading.Timer(100, int).start()
+        code = compile("wait()", "bdb.py" if place == "debugger" else "app.py", "eval")
+        return await asyncio.to_thread(eval, code, {"wait": wait})
+
+    monkeypatch.setattr(scheduler, "CHECK_SECONDS", 0.02)
+    monkeypatch.setattr(scheduler, "_MAX_IDLE_CHECKS", 10**6)
+    assert simulate(test) == "continued"
+
+
+@simulation
+async def test_sqlite_fails_at_once_where_waiting_would_be_a_deadlock(tmp_path, monkeypatch):
+    monkeypatch.setattr("kube.simulation.patches.sqlite._read_real_clock", float)
+    write(tmp_path, 0)
+    with (
+        closing(sqlite3.connect(tmp_path / "db")) as reader,
+        closing(sqlite3.connect(tmp_path / "db")) as writer,
+    ):
+        reader.execute("BEGIN")
+        reader.execute("SELECT * FROM t").fetchall()
+        writer.execute("DELETE FROM t")
+        with pytest.raises(sqlite3.OperationalError, match="locked"):
+            reader.execute("DELETE FROM t")
+    assert time.monotonic() < 0.001
