@@ -50,6 +50,8 @@ async def test_routes_to_other_hosts_are_installed_in_batches_and_retried(kube_c
 
         tunnels.is_broken = True
         await client.delete("node/n3")
+        await asyncio.sleep(1.5)
+        await client.patch("node/n2", {"metadata": {"labels": {"unrelated": "change"}}})
         await asyncio.sleep(10)
         tunnels.is_broken = False
         await asyncio.sleep(20)

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from kube import Cluster
 from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
+from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import EndpointSlice
@@ -15,7 +16,7 @@ from kube.base.clock import LoopClock
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.proxier import ProxierError
 from kube.proxy.proxy_health import ProxyHealthServer
-from tests.proxy.objects import endpoint, endpoint_slice
+from tests.proxy.objects import endpoint, endpoint_slice, service
 from tests.store.waiting import until
 
 
@@ -104,7 +105,8 @@ async def test_one_proxier_for_each_used_family_starts_after_all_lists(kube_clus
     kube_cluster.faults.delay(3, resource="servicecidrs")
     async with ActorSystem(clock=LoopClock(0)) as system:
         health = ProxyHealthServer("test", system.clock, ProcessNetworkNamespace(), "", "")
-        ref = await system.start(lambda: KubeProxy(client.transport, "node-0", make, health), name="proxy")
+        actor = KubeProxy(client.transport, "node-0", make, health)
+        ref = await system.start(lambda: actor, name="proxy")
         await asyncio.sleep(2)
         assert made == []
         await asyncio.sleep(10)
@@ -115,3 +117,6 @@ async def test_one_proxier_for_each_used_family_starts_after_all_lists(kube_clus
         await ref.ask(WaitUntilSynced(), timeout=0.1)
         [(family, proxier)] = made
         assert (family, proxier.endpoints("web")) == ("IPv4", (("10.244.0.2", 8080),))
+        ref.tell(ObjectChanged(actor, Service, None, service("six", "fd00::10")))
+        await ref.ask(WaitUntilSynced(), timeout=0.1)
+        assert made[-1][0] == "IPv6"

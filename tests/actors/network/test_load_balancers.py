@@ -137,6 +137,17 @@ async def test_an_address_is_no_broadcast_address_and_changes_on_request(kube_cl
     assert ip_address((await addresses(client))[name]) in RANGE
 
 
+@pytest.mark.kube_simulation(seeds=1, patch=False, nodes=0, load_balancers=True)
+async def test_the_address_of_a_deleted_service_is_free_again(kube_cluster):
+    client, used = kube_cluster.client, set()
+    for name in SAME_FIRST_ADDRESS:
+        await client.create(service(name))
+        used.add((await addresses(client))[name])
+        await client.delete(Service, name)
+        await asyncio.sleep(1)
+    assert len(used) == 1
+
+
 @needs.namespaces
 async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warning(ports):
     port, messages = ports[0], []
@@ -157,6 +168,8 @@ async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warni
             await client.create(service("web", ports=(ServicePort(port=port),)))
             assert await change({}, "Ensured") == [str(first + 1)]
         assert is_bound((str(first + 1), port))
+        messages.clear()
+        assert await change({"loadBalancerIP": "127.30.0.1"}, "Ensured") == ["127.30.0.1"]
         assert await change({"loadBalancerIP": "203.0.113.7"}, "is not in 127.0.0.0/8") == []
         assert await change({"ports": [{"port": port, "protocol": "SCTP"}]}, "only TCP and UDP") == []
         assert messages.count("Ensured load balancer") == 1

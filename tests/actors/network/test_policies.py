@@ -156,3 +156,17 @@ async def test_a_policy_gets_one_warning_for_each_retry_however_many_pods_start(
             await actor.ask(ApplyPodPolicyRequest(pod(name), ()), timeout=0.1)
         await asyncio.sleep(2.5)
         assert len(events) == 2
+
+
+@on_virtual_time
+async def test_a_pod_that_was_replaced_while_the_watch_was_down_loses_its_rules(kube_cluster):
+    client, kernel, manifest = kube_cluster.client, Kernel(), build_pod(spec={"nodeName": "node-1"})
+    await client.create(policy("all"))
+    async with enforce(client, kernel.load) as actor:
+        await actor.ask(ApplyPodPolicyRequest(await client.create(manifest), ("10.0.0.3",)), timeout=5)
+        await asyncio.sleep(1)
+        with kube_cluster.faults.fail(verb="list"), kube_cluster.faults.expire_watches(resource="pods"):
+            await client.delete("pod/web", grace_period_seconds=0)
+            await client.create(manifest)
+        await asyncio.sleep(10)
+        assert "delete element inet kube-network-policies ingress-ip { 10.0.0.3 }" in kernel.commands[-1]

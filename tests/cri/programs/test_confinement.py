@@ -169,3 +169,11 @@ async def test_a_coroutine_gets_no_host_path_and_needs_no_unused_volume(tmp_path
     async with run_pod(build_pod(spec={"volumes": volumes}, volumeMounts=[MOUNT])) as (_, pod):
         with pytest.raises(KeyError, match="is in no volume"):
             pod.path("/data")
+
+
+async def test_a_missing_env_file_is_reported_without_its_path_on_the_host():
+    env = [{"name": "A", "valueFrom": {"fileKeyRef": {"volumeName": "data", "path": "env", "key": "A"}}}]
+    async with Cluster(programs={"web": idle}, manifests=build_pod(spec=EMPTY_DIR, env=env)) as cluster:
+        assert "the volume has no such file" in await wait_for_reason(
+            cluster.client, "CreateContainerConfigError"
+        )

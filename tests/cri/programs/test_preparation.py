@@ -9,9 +9,11 @@ from types import SimpleNamespace
 import pytest
 
 from kube import ImageRule
-from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
+from kube.cri.interface import RESTART_POLICY, ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import api_access
+from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.control import ControlClient, ControlServer
+from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.ports import PortPool
 from kube.cri.programs.runner import HostProgramRunner
@@ -82,3 +84,39 @@ async def test_a_request_on_the_control_channel_fails_when_the_cluster_stops():
         await received.wait()
     with pytest.raises(ConnectionError):
         await request
+
+
+def test_a_host_path_keeps_its_place_although_a_mount_covers_it_in_the_container(tmp_path):
+    mounts = Mount("/data", str(tmp_path / "outer")), Mount("/data/inner", str(tmp_path / "inner"))
+    container = ContainerConfig("main", "web", "", mounts=mounts)
+    assert symlink_renamed_file_mounts(container, tmp_path) == container
+    assert MountedPaths(container).resolve(str(tmp_path / "outer/inner")) == tmp_path / "outer/inner"
+
+
+@pytest.mark.parametrize(
+    ("policy", "is_stopping", "warnings"), [("Never", False, [True]), ("Always", True, [])]
+)
+async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops(
+    policy, is_stopping, warnings
+):
+    events, rule = (
+        [],
+        ImageRule(image="web", command=[sys.executable, "-S", "-c", "import time; time.sleep(600)"]),
+    )
+    config = ContainerConfig(
+        "main", "web", "", envs=(("DB_HOST", "db"),), annotations={RESTART_POLICY: policy}
+    )
+    world = objects.World()
+    world.complete_lists()
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, network=world.network)) as runner:
+        runner.add_pod(
+            pod := ProgramPod(
+                "web", "default", objects.pod("web"), record_event=lambda *event: events.append(event[-1])
+            )
+        )
+        pod.added_at -= 60
+        program = await runner.start(rule, PodSandboxConfig("web", "web", "default"), config, id)
+        program.is_stopping = is_stopping
+        world.put(objects.service(name="db"))
+        assert await objects.is_waiting(program.task)
+        assert (events, program.is_interrupted) == (warnings, False)

@@ -135,7 +135,14 @@ def test_only_programs_that_have_run_and_are_missing_are_inferred():
     assert [*records.infer_from_pods([msgspec.convert({"spec": spec, "status": status}, Pod)]).values()] == [
         "lost"
     ]
-    assert records.select_foreign([RuntimeClass(handler="gvisor")]) == {}
+
+
+async def test_a_process_records_only_its_programs_and_ignores_other_runtime_classes():
+    records = ProgramRecords([ImageRule(image="web", run=idle)])
+    async with Cluster(nodes=0) as cluster:
+        await records.create_missing(cluster.client, (), {})
+        (own,) = await cluster.client.list(RuntimeClass)
+    assert records.select_foreign([own, RuntimeClass(handler="gvisor")]) == {}
 
 
 async def test_a_server_without_runtime_classes_has_no_records():

@@ -1,6 +1,7 @@
 """Every way to pass rules takes the same programs, and what a rule needs is checked at the start."""
 
 import json
+import os
 import sys
 from importlib.machinery import PathFinder
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 from kube import Cluster, ImageRule
 from kube.apimachinery.config_files import ConfigurationError
 from kube.cri.programs import bootstrap
+from kube.cri.programs.entry_points import get_python
 from kube.cri.programs.preflight import check_rules
 from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 
@@ -21,6 +23,7 @@ from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
         ("src/main.py:create()", {"app": "src/main.py:create()"}),
         ("uvicorn main.py:app", {"command": "uvicorn main.py:app"}),
         ("localhost:80", {"address": "localhost:80"}),
+        ("host-image-tool", {"command": "host-image-tool"}),
         ("host-image", {"host_image": True}),
         ("host-image main:app", {"host_image": True, "app": "main:app"}),
         ("host-image sleep 1", {"host_image": True, "command": "sleep 1"}),
@@ -90,6 +93,7 @@ def test_a_missing_plain_command_is_a_warning_unless_the_check_is_strict(caplog)
 
 
 def test_a_packaged_application_is_not_started_again_for_a_module(monkeypatch):
+    monkeypatch.setattr(sys, "executable", "")
     monkeypatch.setattr(sys, "frozen", True, raising=False)
     with pytest.raises(ConfigurationError, match="packaged application"):
         check_rules([ImageRule(image="web", app="json:loads")])
@@ -118,7 +122,14 @@ def test_a_flag_needs_an_image_and_a_program(text):
 def test_a_rule_that_can_run_passes_the_check(tmp_path):
     (tmp_path / "main.py").touch()
     command = [sys.executable, "$(POD_PORT_80) $(POD_PORTS) $(SHARD_1)"]
-    rules = {"command": command}, {"app": "main.py:app", "directory": tmp_path}, {"host_image": True}
+    rules = (
+        {"command": command},
+        {"app": "main.py:app", "directory": tmp_path},
+        {"host_image": True, "venv": tmp_path},
+    )
+    python = Path(get_python(ImageRule(image="web", **rules[-1])))
+    python.parent.mkdir()
+    python.touch()
     check_rules([ImageRule(image="web", **each) for each in rules], strict=True)
 
 
@@ -135,3 +146,13 @@ def test_an_application_gets_neither_the_scripts_neighbours_nor_packages_of_anot
     monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, tag)
     with pytest.raises(SystemExit, match=message):
         bootstrap.main()
+
+
+@pytest.mark.parametrize("tag", [sys.implementation.cache_tag, "other"])
+def test_a_python_that_has_kube_actors_keeps_its_import_path(monkeypatch, tag):
+    before = sys.path
+    monkeypatch.setattr(sys, "path", [*before])
+    monkeypatch.setattr(sys, "argv", ["", "--check", f"{__file__}:app"])
+    monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, os.pathsep.join((tag, *before)))
+    bootstrap.main()
+    assert sys.path == before

@@ -214,3 +214,12 @@ async def test_a_thousand_pods_listen_without_a_clash():
         await cluster.client.wait_for("deployment/web", timeout=400)
         for pod in await cluster.client.list("pods"):
             assert await ask_name(await cluster.address(pod.status.pod_ip, 8080)) == pod.metadata.name
+
+
+async def test_a_pod_keeps_its_ports_when_its_next_container_starts():
+    spec = {"containers": [{"name": each, "image": each} for each in ("web", "side")]}
+    async with Cluster(
+        programs={**PROGRAMS, "side": idle}, manifests=[build_service(), build_pod(spec=spec)]
+    ) as cluster:
+        await cluster.client.wait_for("pod/web")
+        assert await ask_name(await cluster.address("web", 80)) == "web"

@@ -91,3 +91,10 @@ def test_a_probe_that_outlasts_its_period_is_repeated_immediately(timeout, inter
     pod = build_pod(readinessProbe={"httpGet": {"port": 80}, "periodSeconds": 5, "timeoutSeconds": timeout})
     SeededRun(0, is_verbose=False, programs={"web": web}, manifests=pod).call(lambda: asyncio.sleep(60), {})
     assert times[3] - times[0] == pytest.approx(3 * interval, abs=0.5)
+
+
+def test_an_attempt_that_starts_a_little_late_keeps_the_schedule():
+    prober = ProbeState("Readiness", THRICE, 0.0, True)
+    prober.record_start(1.0)
+    prober.schedule_next_probe(1.0)
+    assert prober.due == 5.0

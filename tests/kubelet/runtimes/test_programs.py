@@ -1,6 +1,7 @@
-"""The hooks and termination messages of containers with programs, on virtual time."""
+"""The hooks, probes and termination messages of containers with programs, on virtual time."""
 
 import asyncio
+from functools import partial
 
 import pytest
 
@@ -17,9 +18,10 @@ async def finish(pod):
     return int(code)
 
 
-pytestmark = pytest.mark.kube_simulation(seeds=1, patch=False, programs={"web": idle, "finish": finish})
+simulate = partial(pytest.mark.kube_simulation, seeds=1, patch=False)
 
 
+@simulate(programs={"finish": finish})
 async def test_the_log_is_the_termination_message_only_on_request_after_a_silent_failure(kube_cluster):
     fallback = "FallbackToLogsOnError"
     rows = [("File", "1", ""), (fallback, "1", ""), (fallback, "0", ""), (fallback, "1", "why")]
@@ -37,6 +39,7 @@ async def test_the_log_is_the_termination_message_only_on_request_after_a_silent
     ]
 
 
+@simulate(programs={"web": idle})
 async def test_only_the_failed_hook_of_a_program_is_reported(kube_cluster):
     client = kube_cluster.client
     containers = [
@@ -53,4 +56,18 @@ async def test_only_the_failed_hook_of_a_program_is_reported(kube_cluster):
     failures = [each for each in await client.list("events") if each.reason.startswith("Failed")]
     assert [(each.reason, each.involved_object.field_path) for each in failures] == [
         ("FailedPreStopHook", "spec.containers{bad}")
+    ]
+
+
+@simulate(programs={"web": idle})
+async def test_an_exec_probe_of_a_coroutine_is_interpreted(kube_cluster):
+    containers = [
+        {"name": each, "image": "web", "readinessProbe": {"exec": {"command": [each]}}}
+        for each in ("false", "true")
+    ]
+    await kube_cluster.client.apply(build_pod(spec={"containers": containers}))
+    await asyncio.sleep(15)
+    assert [each.ready for each in (await kube_cluster.client.get("pod/web")).status.container_statuses] == [
+        False,
+        True,
     ]

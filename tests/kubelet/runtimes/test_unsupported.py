@@ -45,6 +45,7 @@ async def report(fields, *, has_containers=False):
         ({"command": ["a"], "image": "app"}, "command has no effect unless the rule is a host image"),
         ({"command": ["a"], "image": "plain"}, None),
         ({"command": ["kube", "program", "a:b"]}, None),
+        ({"env": [{"name": "A"}], "envFrom": [{}], "image": "plain"}, None),
         ({"env": [{"name": "PATH", "value": "a"}]}, None),
         (
             {"ports": [{"containerPort": 1}, {"containerPort": 2, "hostPort": 2}]},

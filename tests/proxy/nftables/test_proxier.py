@@ -117,3 +117,16 @@ async def test_a_change_touches_only_its_own_rules_and_deletes_only_stale_flows(
     with await node.open_socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as netlink:
         assert [delete_stale_udp_flows(netlink, 4, {(IP, port): ()}) for port in (55, 54, 54)] == [0, 1, 0]
     assert not caplog.records
+
+
+async def test_tcp_services_need_one_helper_process_and_no_conntrack(proxy, node, monkeypatch) -> None:
+    for name in ("spawn", "open_socket"):
+        monkeypatch.setattr(node, name, None)
+    await proxy.set(service(), endpoint_slice(here("10.244.0.2")))
+    await proxy.set(service(ip="None"))
+    await proxy.set()  # deletes the unused chain
+    await proxy.proxier.aclose()
+    await proxy.set()
+    await proxy.proxier.aclose()
+    assert IP not in node.run("nft", "list", "ruleset")
+    monkeypatch.undo()

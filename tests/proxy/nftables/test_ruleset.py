@@ -215,3 +215,7 @@ def test_without_known_ranges_no_rule_drops_or_masquerades_and_a_balancer_is_not
     chains = build_ruleset(made, settings=ProxierSettings("IPv4")).table.chains
     assert not [each for each in chains["services"].rules if "drop" in each or "mark" in each]
     assert chains["firewall-default/web/tcp/"].rules[0] == f"ip saddr != {{ {RANGE} }} drop"
+
+
+def test_a_balancer_without_source_ranges_has_no_firewall():
+    assert "firewall-default/web/tcp/" not in build_ruleset(service(ingress=LOAD_BALANCERS)).table.chains

@@ -89,9 +89,9 @@ async def test_delayed_data_for_a_killed_endpoint_is_dropped(link):
     await link.forward()
     link.writer.write(b"request")
     link.writer.write_eof()
-    await until(lambda: len(packets) > 3, pause=0.01)
+    await until(lambda: len(packets) > 1)
+    delay = 0.2  # the client learns of the kill only after its packets are due
     link.connection.reset()
-    delay = 0
     assert await link.forwarding
 
 

@@ -197,3 +197,12 @@ async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed
         await task
     await ended.wait()
     assert lines == []
+
+
+@pytest.mark.kube_simulation(
+    seeds=1, patch=False, programs={"web": lambda pod: asyncio.sleep(0, pod.logger.info("hello"))}
+)
+async def test_the_logger_takes_a_record_without_an_exception_on_virtual_time(kube_cluster):
+    await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}))
+    await asyncio.sleep(5)
+    assert await kube_cluster.client.logs("web") == "INFO hello\n"

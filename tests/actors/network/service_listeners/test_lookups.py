@@ -1,6 +1,7 @@
 """Which address a name has, how long a lookup waits for it, and how long its listener lives."""
 
 import pytest
+from msgspec.structs import replace
 
 from kube.actors.network.service_listeners import network
 from kube.actors.network.service_listeners.view import KINDS
@@ -63,12 +64,15 @@ async def test_a_pod_waits_for_endpoints_once_and_the_host_each_time(world):
         world.delete(ENDPOINTS)
 
 
-async def test_only_the_host_and_new_pods_wait_for_a_missing_service(world):
+@pytest.mark.parametrize("name", ["web", "one.web"])
+async def test_only_the_host_and_new_pods_wait_for_a_missing_service(world, name):
     old = world.start_pod("old")
     old.added_at -= 1e7
-    lookups = [world.look_up(None), world.look_up(world.start_pod("new"), "web.default"), world.look_up(old)]
+    lookups = [world.look_up(None), world.look_up(world.start_pod("new"), name), world.look_up(old)]
     assert [await is_waiting(each) for each in lookups] == [True, True, False]
-    world.put(service(), ENDPOINTS)
+    world.put(
+        service(ip="None"), replace(ENDPOINTS, endpoints=(replace(ENDPOINTS.endpoints[0], hostname="one"),))
+    )
     assert len({await each for each in lookups}) == 3
     assert await world.network.wait_for_any_name(old, ["absent", "web"]) == "web"
 
@@ -76,6 +80,8 @@ async def test_only_the_host_and_new_pods_wait_for_a_missing_service(world):
 async def test_the_host_learns_that_a_name_has_no_record(world, no_waits):
     with pytest.raises(LookupError, match="cluster DNS has no name"):
         await world.look_up(None, "web.cluster.local")
+    with pytest.raises(LookupError, match="not a name in the cluster"):
+        await world.look_up(None, "example.com")
 
 
 async def test_a_listener_closes_with_its_target_or_its_last_client(world, monkeypatch):

@@ -16,6 +16,7 @@ from tests.cri.programs.workloads import ask_name
         (["pod/web"], TypeError, "is a string, not a list"),
         ("app in (db)", ValueError, "only simulated pods"),
         ("pod/far", RuntimeError, "the pod far is on joined"),
+        ("pod/gone", ValueError, "there is no pod"),
         ("node/gone", ValueError, "there is no node 'gone'"),
     ],
 )
@@ -24,6 +25,8 @@ async def test_a_side_needs_programs_in_this_process(world, side, kind, message)
     world.network.add_pod(ProgramPod("without-spec", "default"))
     world.put(pod("db", "simulated"), pod("far", nodeName="joined"), node("joined"), node("gone"))
     world.delete(node("gone"))
+    world.put(pod("gone"))
+    world.delete(pod("gone"))
     with world.fault("pod/web", "test"), pytest.raises(kind, match=message), world.fault(side):
         pass
 

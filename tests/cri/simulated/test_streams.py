@@ -1,0 +1,22 @@
+import asyncio
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from kube.cri.interface import RuntimeServiceError
+from kube.cri.simulated.scripted_commands import NOT_FOUND
+from kube.cri.simulated.streams import SimulatedStreams
+from tests.cri.conftest import Rig
+
+
+async def test_only_a_host_image_runs_commands_and_it_takes_no_input(rig: Rig):
+    container = await rig.container(await rig.sandbox())
+    terminal = SimpleNamespace(has_stdin=True, is_tty=False, write=lambda *_, **__: asyncio.sleep(0))
+    run = partial(SimulatedStreams(rig.runtime, rig.clock).exec, container, ["psql"], terminal)
+    assert await run() == NOT_FOUND
+    program = rig.runtime.get_container(container).program = SimpleNamespace(execute=None)
+    assert await run() == NOT_FOUND
+    program.execute = lambda *_: asyncio.sleep(0, 0)
+    with pytest.raises(RuntimeServiceError, match="takes no input"):
+        await run()
