@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from kube.api.helpers.services import EXTERNAL_NAME, is_externally_accessible, is_headless, needs_health_check
+from kube.api.helpers.services import EXTERNAL_NAME, is_externally_accessible, needs_health_check
 from kube.api.types.core_v1 import Service
 from kube.api.types.core_v1 import ServicePort as ApiServicePort
 from kube.api.validation.checks import is_canonical_ipv4, parse_cidr, parse_ip
@@ -66,7 +66,7 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
     """
     spec, metadata = service.spec, service.metadata
     cluster_ips = filter_ips_by_family(spec.cluster_ips or (spec.cluster_ip,), family)
-    if spec.type == EXTERNAL_NAME or is_headless(service) or not cluster_ips:
+    if spec.type == EXTERNAL_NAME or not cluster_ips:
         return {}
     ingress = service.status.load_balancer.ingress
     shared = ServicePort(

@@ -42,7 +42,7 @@ def build_virtual_server(
     local: tuple[Endpoint, ...] = ()
     if port.uses_cluster_endpoints:
         is_near = _topology_hint_filter(endpoints, node_name, zone)
-        cluster = _filter_usable_endpoints([each for each in endpoints if not each.is_ready or is_near(each)])
+        cluster = _filter_usable_endpoints([each for each in endpoints if is_near(each)])
     if port.uses_local_endpoints:
         local = _filter_usable_endpoints([each for each in endpoints if each.is_local])
     return VirtualServer(

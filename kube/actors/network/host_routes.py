@@ -91,8 +91,10 @@ class HostRoutes(Actor[ListWatchResultMessage | _RetryRouteInstall]):
 
 def _routes_for_node(node: Node | None) -> Mapping[str, TunnelEndpoint]:
     """Maps a node's IP addresses and pod CIDRs to the host that runs the node."""
-    host = None if node is None else TunnelEndpoint.parse(node.metadata.annotations.get(HOST, ""))
-    if node is None or host is None:
+    if node is None:
+        return {}
+    host = TunnelEndpoint.parse(node.metadata.annotations.get(HOST, ""))
+    if host is None:
         return {}
     ips = map(
         parse_ip, get_node_addresses_of_type(node, "InternalIP")

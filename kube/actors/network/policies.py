@@ -132,9 +132,9 @@ class NetworkPolicyEnforcer(Actor[Any]):
                 self._ensure_watch(Namespace)
                 self._ensure_watch(Pod)
         elif kind is Pod:
-            if old is not None and (new is None or new.metadata.uid != old.metadata.uid):
+            if new is None:
                 rules.remove_pod(old)
-            if new is not None:
+            else:
                 rules.set_pod(new)
         elif new is None:
             rules.remove_namespace(old.metadata.name)

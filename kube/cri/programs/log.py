@@ -98,5 +98,4 @@ async def copy_to_log(stream: asyncio.StreamReader, log: HostProgramContainerLog
         if len(rest) >= MAX_LINE:
             log.write(rest, name)
             rest = b""
-    if rest:
-        log.write(rest, name)
+    log.write(rest, name)

@@ -108,8 +108,8 @@ def _is_port_name(name: str) -> bool:
 
 def _is_port_of_other_host(name: str, variables: Mapping[str, str]) -> bool:
     """Recognizes ``DB_PORT`` next to ``DB_HOST=db``, and the variables of Services."""
-    prefix, port, suffix = name.rpartition("PORT")
-    if not prefix or not port:
+    prefix, _, suffix = name.rpartition("PORT")
+    if not prefix:
         return False
     if suffix == "" and f"{prefix}ADDR" in variables and prefix.endswith("_TCP_"):
         return True

@@ -188,7 +188,5 @@ def image_name_variants(image: str) -> tuple[str, ...]:
     name = parse_image_name(image)
     if name is None:
         return (image,)
-    short = image.partition("@")[0]
-    if name.tag:
-        short = short.removesuffix(f":{name.tag}")
+    short = image.partition("@")[0].removesuffix(f":{name.tag}")
     return (image, short, name.repository, f"{name.repository}:{name.tag}")

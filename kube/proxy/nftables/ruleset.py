@@ -68,7 +68,7 @@ class Ruleset:
             for chain in new.chains:
                 self._stale.pop(chain, None)
             chains |= new.chains
-            for each in [each for each in old.sets if each not in new.sets]:
+            for each in old.sets:
                 del sets[each]
             sets |= new.sets
             for element in {**old.elements, **new.elements}:

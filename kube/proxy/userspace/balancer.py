@@ -59,7 +59,7 @@ class EndpointBalancer:
         if not self.affinity_seconds or not order:
             return tuple(order)
         known, since = self._clients.get(client, (None, now))
-        if known in endpoints and now - since <= self.affinity_seconds:
+        if now - since <= self.affinity_seconds:
             order.sort(key=lambda endpoint: endpoint != known)
         self._clients[client] = order[0], now
         return tuple(order)

@@ -86,7 +86,7 @@ class PeerLinks:
         qualified = routes.look_up(name, pod.namespace)
         if qualified is None:
             raise LookupError("cluster DNS has no such name")
-        if not routes.find_external_name(qualified) and routes.find_route(qualified, port).error:
+        if routes.find_route(qualified, port).error:
             raise LookupError("the Service has no such TCP port")
         return self._resolver.find_address(pod, pod.namespace, name, port)
 
