@@ -1,3 +1,5 @@
+from copy import deepcopy
+
 import pytest
 from msgspec.structs import replace
 
@@ -138,3 +140,13 @@ def test_the_index_keeps_an_address_that_another_service_has_taken_over(tracker)
     tracker.on_service_changed(service(), None)
     index.apply(tracker.pop_changes())
     assert index.names == {("10.96.0.10", 80): WEB._replace(service="new")}
+
+
+def test_deleted_services_and_irrelevant_changes_leave_no_state_and_no_work(tracker) -> None:
+    before = deepcopy(vars(tracker))
+    tracker.on_service_changed(None, service("gone"))
+    tracker.on_service_changed(service("gone"), None)
+    tracker.pop_changes()
+    tracker.endpoint_slice_changed(endpoint_slice(of=""), endpoint_slice(of=""))
+    tracker.on_zone_changed(tracker.zone)
+    assert vars(tracker) == before

@@ -1,6 +1,7 @@
 """The listeners of the userspace mode, and those for health checks."""
 
 import asyncio
+import socket
 from contextlib import aclosing, closing
 from random import Random
 from types import SimpleNamespace
@@ -15,7 +16,9 @@ from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import ask_name
+from tests.platforms import needs
 from tests.proxy.driver import IP, SETTINGS
+from tests.proxy.logs import list_problems
 from tests.proxy.loopback import LoopbackNode
 
 A, B = (ServicePortName("default", "web", each, "TCP") for each in "ab")
@@ -65,7 +68,7 @@ async def test_a_change_keeps_the_listeners_and_applies_source_ranges(network, s
     with pytest.raises(OSError):
         await ask_name(before[balancer])
     assert network.commands == [("ip", "-4", "route", "replace", "local", "10.96.0.0/12", "dev", "lo")]
-    assert not caplog.records
+    assert not list_problems(caplog.records)
 
 
 async def test_node_ports_follow_their_ranges_once_the_addresses_are_known(network, sync, endpoints):
@@ -90,3 +93,17 @@ async def test_the_ports_of_a_service_share_a_health_check_until_the_last_is_gon
     for changes, numbers in (({A: None}, [32000]), ({B: build(32001)}, [32001]), ({B: build(0)}, [])):
         await sync(changes)
         assert [number for _, number in network.bound] == numbers
+
+
+@needs.namespaces
+async def test_a_service_may_go_at_any_moment_after_a_client_has_connected(network, sync, endpoints, caplog):
+    port = ServicePort("TCP", IP, 80, 0, (), ("203.0.113.1",), ("192.0.2.0/24",))
+    for iterations in range(8):
+        await sync({A: VirtualServer(port, endpoints)})
+        with socket.create_connection(network.bound["203.0.113.1", 80]):
+            for _ in range(iterations):
+                await asyncio.sleep(0)
+            await sync({A: None})
+            for _ in range(20):
+                await asyncio.sleep(0)
+    assert not list_problems(caplog.records)

@@ -102,6 +102,9 @@ async def test_one_proxier_for_each_used_family_starts_after_all_lists(kube_clus
         made.append((family, Recorder()))
         return made[-1][1]
 
+    await client.patch(
+        "service/kubernetes", {"metadata": {"labels": {"service.kubernetes.io/service-proxy-name": "other"}}}
+    )
     kube_cluster.faults.delay(3, resource="servicecidrs")
     async with ActorSystem(clock=LoopClock(0)) as system:
         health = ProxyHealthServer("test", system.clock, ProcessNetworkNamespace(), "", "")
@@ -110,6 +113,7 @@ async def test_one_proxier_for_each_used_family_starts_after_all_lists(kube_clus
         await asyncio.sleep(2)
         assert made == []
         await asyncio.sleep(10)
+        assert made, "the rules of an earlier run are replaced even without Services"
         api = endpoint_slice(endpoint("10.244.0.2"))
         await client.create(web())
         await client.apply(replace(api, metadata=replace(api.metadata, name="kubernetes")), force=True)

@@ -1,4 +1,5 @@
 import asyncio
+import socket
 from contextlib import aclosing, closing
 from types import SimpleNamespace
 
@@ -14,6 +15,8 @@ from kube.actors.network.loopback_ports import (
 from kube.proxy.network import ProcessNetworkNamespace
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import ask_name
+from tests.platforms import needs
+from tests.proxy.logs import list_problems
 
 
 @pytest.mark.parametrize("text", ["80", "65536:30080", "80:0", "80:65536"])
@@ -40,3 +43,17 @@ async def test_an_open_port_follows_its_source_ranges():
         await ports.update({ProtocolPort("TCP", number): target._replace(source_ranges=("192.0.2.0/24",))})
         with pytest.raises(OSError):
             await ask_name(("127.0.0.1", number))
+
+
+@needs.namespaces
+async def test_a_port_may_close_at_any_moment_after_a_client_has_connected(caplog):
+    async with aclosing(LoopbackPorts("127.0.0.1", RealNodeNetworkAccess(list), FakeClock())) as ports:
+        for iterations in range(8):
+            number = await ports.open_listener(ProtocolPort("TCP", 0), ForwardingTarget(30080))
+            with socket.create_connection(("127.0.0.1", number)):
+                for _ in range(iterations):
+                    await asyncio.sleep(0)
+                await ports.update({})
+                for _ in range(20):
+                    await asyncio.sleep(0)
+    assert not list_problems(caplog.records)

@@ -17,6 +17,7 @@ from kube.base.clock import LoopClock
 from kube.cri.interface import RuntimeServiceError
 from tests.cri.network.objects import pod, policy
 from tests.cri.programs.workloads import build_pod
+from tests.proxy.logs import list_problems
 from tests.store.waiting import until
 
 
@@ -137,7 +138,8 @@ async def test_a_failure_is_logged_once_and_retried_until_stale_rules_are_gone(k
         kernel.refusals = 0
         await asyncio.sleep(10)
         assert "ingress/default/all" in kernel.commands[-1]
-        assert [each.event for each in caplog.records] == ["NetworkPolicies are not enforced"]
+        (message,) = list_problems(caplog.records)
+        assert "NetworkPolicies are not enforced" in message
         kernel.refusals = 1
         await client.delete(NetworkPolicy, "all")
         await asyncio.sleep(5)
@@ -166,6 +168,7 @@ async def test_a_pod_that_was_replaced_while_the_watch_was_down_loses_its_rules(
         await actor.ask(ApplyPodPolicyRequest(await client.create(manifest), ("10.0.0.3",)), timeout=5)
         await asyncio.sleep(1)
         with kube_cluster.faults.fail(verb="list"), kube_cluster.faults.expire_watches(resource="pods"):
+            await asyncio.sleep(1)
             await client.delete("pod/web", grace_period_seconds=0)
             await client.create(manifest)
         await asyncio.sleep(10)

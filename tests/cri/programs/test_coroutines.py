@@ -7,9 +7,11 @@ from contextlib import aclosing, suppress
 import pytest
 
 from kube import ImageRule
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import ContainerConfig, PodSandboxConfig
 from kube.cri.programs.log import MAX_LINE, HostProgramContainerLog, copy_to_log
 from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.programs.running import ContainerProcessOrTask
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import idle
 
@@ -99,3 +101,11 @@ async def test_a_line_is_one_entry_although_it_needs_two_reads():
     stream.feed_eof()
     await copy_to_log(stream, log, "stdout")
     assert read(log) == lines
+
+
+async def test_a_coroutine_can_be_killed_while_its_runner_closes():
+    async with TaskOwner("programs") as tasks:
+        program = ContainerProcessOrTask(None, None, tasks)
+        program.task = tasks.start(idle(None), name="main")
+    program.kill()
+    assert program.is_killed

@@ -223,3 +223,6 @@ async def test_a_pod_keeps_its_ports_when_its_next_container_starts():
     ) as cluster:
         await cluster.client.wait_for("pod/web")
         assert await ask_name(await cluster.address("web", 80)) == "web"
+        assert not any(
+            each.restart_count for each in (await cluster.client.get("pod/web")).status.container_statuses
+        )

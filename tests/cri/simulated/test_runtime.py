@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube.api.types.core_v1 import Probe
 from kube.base.cache import MAX_BYTES
 from kube.cri.interface import (
     RESTART_POLICY,
@@ -17,6 +18,7 @@ from kube.cri.interface import (
 from kube.cri.linux import HOST_NETWORK
 from kube.cri.simulated.behaviour import PREFIX
 from kube.cri.simulated.images import MAX_IMAGES, SimulatedImages, build_fake_image, full_image_name
+from kube.cri.simulated.probes import SimulatedProbes
 from tests.cri.conftest import Rig
 
 
@@ -188,3 +190,12 @@ def test_a_pull_that_may_fail_or_take_time_is_not_instant():
         ImageSpec("web", annotations={f"{PREFIX}image-pull-delay": "1s"}),
     )
     assert [SimulatedImages(None, None).is_pull_instant(each) for each in specs] == [True, False, False]
+
+
+async def test_a_probed_container_keeps_its_age_when_the_clock_steps_back(rig: Rig):
+    container = await rig.container(await rig.sandbox(readiness_delay="10s"))
+    probes = SimulatedProbes(rig.runtime, rig.clock)
+    for is_ready in (False, False, True):
+        assert (await probes.probe("Readiness", container, "", Probe()))[0] == is_ready
+        rig.clock.set_now(rig.clock.now() - 3600)
+        await rig.advance(6)

@@ -1,10 +1,23 @@
-"""The hooks, probes and termination messages of containers with programs, on virtual time."""
+"""The hooks, probes and termination messages of containers with programs."""
 
 import asyncio
+from contextlib import aclosing
 from functools import partial
+from types import SimpleNamespace
 
+import msgspec
 import pytest
+from msgspec.structs import replace
 
+from kube import Cluster
+from kube.api.types.core_v1 import Pod, Probe
+from kube.cri.interface import NO_STATUS, ContainerState, ContainerStatus, PodStatus
+from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
+from kube.cri.simulated.runtime import SimulatedRuntime
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper
+from tests.clock import FakeClock
 from tests.cri.programs.workloads import build_pod, idle
 
 FAIL = {"exec": {"command": ["false"]}}
@@ -22,7 +35,9 @@ simulate = partial(pytest.mark.kube_simulation, seeds=1, patch=False)
 
 
 @simulate(programs={"finish": finish})
-async def test_the_log_is_the_termination_message_only_on_request_after_a_silent_failure(kube_cluster):
+async def test_the_log_is_the_termination_message_only_on_request_after_a_silent_failure(
+    kube_cluster, caplog
+):
     fallback = "FallbackToLogsOnError"
     rows = [("File", "1", ""), (fallback, "1", ""), (fallback, "0", ""), (fallback, "1", "why")]
     containers = [
@@ -31,6 +46,7 @@ async def test_the_log_is_the_termination_message_only_on_request_after_a_silent
     ]
     await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never", "containers": containers}))
     pod = await kube_cluster.client.wait_for("pod/web", "Failed")
+    assert "has exited" not in caplog.text, "a simulation has its own report"
     assert [each.state.terminated.message for each in pod.status.container_statuses] == [
         "",
         "log\n",
@@ -71,3 +87,59 @@ async def test_an_exec_probe_of_a_coroutine_is_interpreted(kube_cluster):
         False,
         True,
     ]
+
+
+RUNNING = ContainerStatus(PROGRAM_ID_PREFIX, "main", 0, ContainerState.RUNNING, 0, "web", "")
+FAILED = replace(RUNNING, state=ContainerState.EXITED, exit_code=1)
+
+
+@pytest.fixture
+def warnings():
+    return []
+
+
+@pytest.fixture
+async def helper(warnings):
+    """The runtime knows no container, as after a restart, so each hook fails."""
+    clock = FakeClock()
+    async with aclosing(HostProgramRunner((), clock, lambda: None)) as programs:
+        runtime = SimulatedRuntime(clock, None, None, programs)
+        node = SimpleNamespace(runtime=runtime, images=None, script=None, clock=clock, pod_ip=str)
+        node.record_warning = lambda *event: warnings.append(event)
+        yield HostProcessRuntimeHelper(programs, runtime, None, None, node)
+
+
+@pytest.mark.parametrize(
+    ("status", "grace", "runs"), [(RUNNING, 600, True), (RUNNING, 0, False), (FAILED, 600, False)]
+)
+async def test_a_pre_stop_hook_needs_a_running_container_and_a_grace_period(
+    helper, warnings, status, grace, runs
+):
+    await helper.pre_stop(
+        msgspec.convert(build_pod(lifecycle={"preStop": FAIL}), Pod), NO_STATUS, status, grace
+    )
+    assert bool(warnings) == runs
+
+
+async def test_a_lost_log_gives_no_termination_message(helper):
+    pod = msgspec.convert(build_pod(terminationMessagePolicy="FallbackToLogsOnError"), Pod)
+    assert helper.add_kubelet_fields_to_status(pod, PodStatus(None, (FAILED,)), ()).containers == (FAILED,)
+
+
+@pytest.mark.parametrize("succeeds", [True, False])
+async def test_only_a_successful_probe_has_its_duration_recorded(helper, succeeds):
+    prober = ProbeState("Readiness", Probe(), 0, True)
+    async with asyncio.TaskGroup() as tasks:
+        await helper.probe(
+            RUNNING.id, prober, partial(asyncio.sleep, 0, succeeds), lambda run, _: tasks.create_task(run)
+        )
+    assert (prober.seconds is not None) == succeeds
+
+
+async def test_a_pod_without_programs_gets_no_directory(tmp_path):
+    pod = build_pod(
+        spec={"volumes": [{"name": "v", "emptyDir": {}}]}, volumeMounts=[{"name": "v", "mountPath": "/v"}]
+    )
+    async with Cluster(data_dir=tmp_path, programs={"other": idle}, manifests=pod) as cluster:
+        await cluster.client.wait_for("pod/web")
+        assert not list(tmp_path.glob("nodes/program_pods/*"))

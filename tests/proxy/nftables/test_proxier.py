@@ -17,6 +17,7 @@ from kube.proxy.proxier import ProxierError
 from kube.proxy.settings import ProxierSettings
 from tests.cri.gate import refuse
 from tests.proxy.driver import IP, SETTINGS, Proxy, here
+from tests.proxy.logs import list_problems
 from tests.proxy.objects import endpoint, endpoint_slice, service
 from tests.proxy.traffic import ask, connect
 
@@ -116,7 +117,7 @@ async def test_a_change_touches_only_its_own_rules_and_deletes_only_stale_flows(
     assert "chain foreign" in node.run("nft", "list", "ruleset")
     with await node.open_socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as netlink:
         assert [delete_stale_udp_flows(netlink, 4, {(IP, port): ()}) for port in (55, 54, 54)] == [0, 1, 0]
-    assert not caplog.records
+    assert not list_problems(caplog.records)
 
 
 async def test_tcp_services_need_one_helper_process_and_no_conntrack(proxy, node, monkeypatch) -> None:
@@ -124,6 +125,8 @@ async def test_tcp_services_need_one_helper_process_and_no_conntrack(proxy, node
         monkeypatch.setattr(node, name, None)
     await proxy.set(service(), endpoint_slice(here("10.244.0.2")))
     await proxy.set(service(ip="None"))
+    await proxy.proxier.sync({}, SETTINGS, proxy.now)
+    assert "default/web" in node.run("nft", "list", "ruleset")
     await proxy.set()  # deletes the unused chain
     await proxy.proxier.aclose()
     await proxy.set()

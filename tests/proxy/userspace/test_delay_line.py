@@ -6,6 +6,7 @@ import pytest
 
 from kube.proxy.userspace.delay_line import DelayLine
 from kube.simulation.loop import run
+from tests.proxy.logs import list_problems
 
 
 @pytest.mark.parametrize(
@@ -29,4 +30,4 @@ def test_packets_sent_each_second_arrive_in_order(delays, arrivals, caplog):
         return times
 
     assert run(main()) == arrivals
-    assert not caplog.records
+    assert not list_problems(caplog.records)

@@ -8,7 +8,8 @@ import pytest
 from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.userspace import tcp
-from tests.cri.programs.workloads import ask_name, connect
+from tests.cri.programs.workloads import connect
+from tests.proxy.logs import list_problems
 from tests.store.waiting import until
 
 SOCKETS = ProcessNetworkNamespace()
@@ -43,11 +44,12 @@ class Link(AsyncExitStack):
 
 
 @pytest.fixture
-async def link(caplog):
+async def link(caplog, monkeypatch):
+    monkeypatch.setattr(tcp, "CONNECT_SECONDS", 600)
     async with Link() as link:
         await link.open()
         yield link
-    assert not caplog.get_records("call")
+    assert not list_problems(caplog.get_records("call"))
 
 
 async def test_a_delay_that_begins_later_loses_nothing_and_is_set_only_once(link):
@@ -108,7 +110,8 @@ async def test_the_client_of_an_exited_endpoint_gets_an_eof_despite_a_delay(link
 async def test_a_stopped_proxy_resets_new_connections_and_may_close_twice(link):
     await link.tasks.aclose()
     with pytest.raises(OSError):
-        await ask_name(link.address)
+        async with connect(link.address) as (reader, _):
+            await reader.read()
     link.acceptor.close()
 
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from kube.cri.programs.control import MOUNTS_VARIABLE
 from kube.sdk.programs.container import run_program
 from kube.sdk.programs.entry_point import load_entry_point
 
@@ -18,6 +19,7 @@ async def asgi(scope, receive, send): pass
 def nothing(): pass
 def number(): return 3
 async def main(): return 4
+async def connect(pod): pod.client
 async def run(pod): return len(pod.path("/data").name) + pod.port(1)
 """
 
@@ -69,3 +71,16 @@ async def test_an_application_takes_its_address_from_the_arguments(name, host, a
     await load_entry_point(f"shop.py:{name}")(pod)
     assert served == [address]
     assert ("are ignored" in caplog.text) == ("--reload" in args)
+
+
+def test_in_a_real_container_a_kubeconfig_replaces_the_token(tmp_path, monkeypatch):
+    (tmp_path / "config").write_text("""
+current-context: a
+contexts: [{name: a, context: {cluster: a, user: a}}]
+clusters: [{name: a, cluster: {server: "http://127.0.0.1:1"}}]
+users: [{name: a, user: {}}]
+""")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    monkeypatch.setenv(MOUNTS_VARIABLE, "{}")
+    with pytest.raises(SystemExit, match=r"^0$"):
+        run_program("shop.py:connect", ())

@@ -3,13 +3,14 @@
 import asyncio
 import logging
 import signal
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 
 import aiohttp
 import pytest
 from aiohttp import web
 
 from kube import Cluster
+from kube.cri.programs.ports import PortPool, has_listener
 from kube.sdk.programs.logger import create_logger
 from kube.sdk.programs.serving import serve as serve_application
 from kube.simulation import LoopClock, run
@@ -138,14 +139,21 @@ def test_the_host_chooses_whether_hooks_and_grace_periods_apply_at_shutdown(limi
     assert run(main()) == expected
 
 
-def start_asgi(app, lines, is_killed=bool):
+@pytest.fixture
+def port():
+    with closing(PortPool()) as pool:
+        yield pool.allocate()
+
+
+def start_asgi(app, port, lines, is_killed=bool):
     logger = create_logger("web", lambda text, _: lines.append(text.partition("\n")[0]))
-    return asyncio.create_task(serve_application(app, ("127.0.0.1", 0), logger, is_killed))
+    return asyncio.create_task(serve_application(app, ("127.0.0.1", port), logger, is_killed))
 
 
-async def wait_until_serving(caplog):
-    caplog.set_level(logging.INFO, "uvicorn.error")
-    await until(lambda: "Uvicorn running" in caplog.text, pause=0.005)
+async def wait_until_serving(port):
+    await until(lambda: has_listener(port))
+    for _ in range(20):  # the rest of uvicorn's start needs no I/O
+        await asyncio.sleep(0)
 
 
 RAISED = "ERROR the application has raised an exception"
@@ -153,7 +161,7 @@ RAISED = "ERROR the application has raised an exception"
 
 @pytest.mark.parametrize("phase", ["startup", "shutdown"])
 @pytest.mark.parametrize("raises", [True, False])
-async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, caplog):
+async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, port):
     async def app(_, receive, send):
         while (await receive())["type"] != f"lifespan.{phase}":
             await send({"type": "lifespan.startup.complete"})
@@ -163,9 +171,9 @@ async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, caplog):
         finally:
             await send({"type": f"lifespan.{phase}.failed", "message": "no database"})
 
-    task = start_asgi(app, lines := [])
+    task = start_asgi(app, port, lines := [])
     if phase == "shutdown":
-        await wait_until_serving(caplog)
+        await wait_until_serving(port)
         task.cancel()
     with pytest.raises(RuntimeError if phase == "startup" else asyncio.CancelledError):
         await task
@@ -173,7 +181,7 @@ async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, caplog):
 
 
 @pytest.mark.parametrize("is_killed", [True, False], ids=["killed", "stopped while it starts"])
-async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed, caplog):
+async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed, port):
     waiting, ended, kill = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def app(_, receive, send):
@@ -187,9 +195,9 @@ async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed
             await send({"type": "lifespan.shutdown.failed", "message": "cancelled"})
         ended.set()
 
-    task = start_asgi(app, lines := [], kill.is_set)
+    task = start_asgi(app, port, lines := [], kill.is_set)
     if is_killed:
-        await wait_until_serving(caplog)
+        await wait_until_serving(port)
         kill.set()
     await waiting.wait()
     task.cancel()

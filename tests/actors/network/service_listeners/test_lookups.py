@@ -117,9 +117,9 @@ async def test_after_a_restart_old_objects_count_until_all_lists_are_complete(wo
     world.network.begin_sync()
     late = ObjectChanged(object(), Service, None, service())
     network.ServiceListenerActor(None, world.network).receive(late)
-    world.complete_lists(KINDS[1:])
+    world.complete_lists(KINDS[:-1])
     assert world.network.find_host_port(service(), 80) == port
-    world.complete_lists(KINDS[:1])
+    world.complete_lists(KINDS[-1:])
     assert world.network.find_host_port(service(), 80) is None
 
 
