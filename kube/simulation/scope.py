@@ -1,6 +1,7 @@
 """Tells the code that takes part in a simulation from the code that does not."""
 
 import os
+import sysconfig
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -11,6 +12,7 @@ from typing import Any, Final
 _LIBRARY_PREFIXES: Final = (
     "<frozen ",
     f"{Path(os.__file__).parent}{os.sep}",
+    f"{sysconfig.get_path('scripts')}{os.sep}",  # the command pytest imports Bottle from there
     f"{Path(__file__).parents[1]}{os.sep}",
 )
 

@@ -91,6 +91,8 @@ class FailedTasks:
         # A handler is not at fault if its client disappears.
         if not isinstance(error, Exception) or type(error).__name__.startswith(_DISCONNECTS):
             return
+        if _is_in_users_error_handler(error):
+            return
         if process := CURRENT_PROCESS.get():
             if _is_dropped_by_library(error):
                 process.record_exception(error)
@@ -125,6 +127,14 @@ def _is_called_by_user() -> bool:
     ):
         frame = frame.f_back
     return frame is not None and is_user_code(frame.f_code)
+
+
+def _is_in_users_error_handler(error: Exception) -> bool:
+    """Returns whether the frame that has caught the exception has called the user's code, which now logs it."""
+    callers = [frame for frame, _ in traceback.walk_stack(inspect.currentframe())]
+    if error.__traceback__ is None or error.__traceback__.tb_frame not in callers:
+        return False
+    return any(is_user_code(each.f_code) for each in callers[: callers.index(error.__traceback__.tb_frame)])
 
 
 def _is_dropped_by_library(error: Exception) -> bool:

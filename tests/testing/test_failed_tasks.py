@@ -1,6 +1,7 @@
 import asyncio
 import logging
 import socket
+import sys
 import threading
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -171,7 +172,13 @@ async def test_a_containers_failure_in_the_background_is_only_in_the_timeline(na
 def run_library(source, name="library"):
     """Runs code that looks installed, in a thread of the test."""
     code = compile(source, "site-packages/library.py", "exec")
-    names = {"__name__": name, "call": raise_error, "log": logging.getLogger(name)}
+    log = logging.getLogger(name)
+    names = {
+        "__name__": name,
+        "call": raise_error,
+        "log": log,
+        "handle": lambda: log.error("handled", exc_info=sys.exception()),
+    }
     simulate(lambda: asyncio.to_thread(exec, code, names))
 
 
@@ -185,7 +192,21 @@ def test_a_library_may_log_an_exception_that_it_handles(name, call, level, caplo
     assert "KeyError" in caplog.text
 
 
-def test_a_library_that_logs_only_a_text_does_not_hide_the_exception():
+def test_an_exception_that_a_library_passes_to_the_users_handler_is_handled(caplog):
+    run_library("try: call()\nexcept KeyError: log.debug('caught'); handle()")
+    assert "KeyError" in caplog.text
+
+
+def test_a_library_may_log_the_exception_after_its_handler_has_returned():
+    with pytest.raises(KeyError, match="background"):
+        run_library(
+            "def run():\n try: call()\n except KeyError as error: return error\nlog.error('', exc_info=run())"
+        )
+
+
+@pytest.mark.parametrize("level", ["ERROR", "CRITICAL"])
+def test_neither_a_plain_text_nor_a_silenced_logger_hides_the_exception(level, caplog):
+    caplog.set_level(level, "library")
     with pytest.raises(KeyError, match="background"):
         run_library("try: call()\nexcept KeyError: log.error('failed')")
 

@@ -10,12 +10,24 @@ from kube.simulation.scope import SCOPE
 
 
 def observe_log_record(real: Any, logger: logging.Logger, record: logging.LogRecord) -> Any:
+    if record.levelno >= logging.ERROR:
+        _report(logger, record.exc_info[1] if record.exc_info else sys.exception())
+    return real(logger, record)
+
+
+def observe_level(real: Any, logger: logging.Logger, level: int) -> Any:
+    """A silenced logger creates no record."""
+    is_enabled = real(logger, level)
+    if level >= logging.ERROR and not is_enabled:
+        _report(logger, sys.exception())
+    return is_enabled
+
+
+def _report(logger: logging.Logger, error: BaseException | None) -> None:
     loop = SCOPE.loop or asyncio._get_running_loop()  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
     # These two also log a pod's exceptions outside of its context.
-    is_foreign = logger.name.partition(".")[0] not in ("asyncio", "kube")
-    if isinstance(loop, VirtualTimeLoop) and is_foreign and record.levelno >= logging.ERROR:
-        loop.on_logged_error(record.exc_info[1] if record.exc_info else sys.exception())
-    return real(logger, record)
+    if isinstance(loop, VirtualTimeLoop) and logger.name.partition(".")[0] not in ("asyncio", "kube"):
+        loop.on_logged_error(error)
 
 
 def observe_report(real: Any, *arguments: Any, **options: Any) -> Any:
