@@ -5,6 +5,7 @@ import random
 from msgspec import Struct
 
 from kube.base.aliases import accept_chance_as_rng
+from kube.base.durations import Seconds, convert_duration_fields
 
 
 class Backoff(Struct, frozen=True):
@@ -14,9 +15,9 @@ class Backoff(Struct, frozen=True):
     clients don't all retry at the same time. The cap is applied before the jitter.
     """
 
-    initial: float
+    initial: Seconds
     """The delay before the first retry, in seconds."""
-    cap: float
+    cap: Seconds
     """The maximum delay before jitter is added, in seconds."""
     factor: float = 2.0
     """The factor by which the delay grows with each attempt."""
@@ -24,6 +25,7 @@ class Backoff(Struct, frozen=True):
     """The maximum random addition to each delay, as a fraction of that delay."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "initial", "cap")
         if self.initial < 0 or self.cap < self.initial or self.factor < 1 or self.jitter < 0:
             raise ValueError(f"invalid back-off: {self}")
 

@@ -83,6 +83,11 @@ def to_seconds(given: Any, what: str) -> Any:
     return seconds
 
 
+def unwrap_timedelta(given: Any) -> Any:
+    """Converts only a timedelta, for a field whose strings have a syntax of their own."""
+    return given.total_seconds() if isinstance(given, timedelta) else given
+
+
 def to_whole_seconds(given: Any, what: str) -> Any:
     """Like ``to_seconds``, but rounds up."""
     return ceil(to_seconds(given, what)) if isinstance(given, str | timedelta) else given

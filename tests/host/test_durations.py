@@ -7,8 +7,18 @@ from functools import partial
 import pytest
 
 from kube import AuthenticationOptions, Cluster, ClusterConfig, ElectionConfig, KubeletConfig
-from kube.actors import Result, Supervision
-from kube.simulation import LoopClock
+from kube.actors import Backoff, Result, Supervision
+from kube.simulation import (
+    AutoscalerOptions,
+    Exponential,
+    LogNormal,
+    LoopClock,
+    NodeFailure,
+    Normal,
+    Script,
+    Uniform,
+    Weighted,
+)
 from kube.types import AuditWebhookOptions, Phase, Tuning
 from tests.cri.programs.workloads import build_pod
 
@@ -24,6 +34,11 @@ FIELDS = [
     (partial(AuditWebhookOptions, target=None), "max_wait"),
     (partial(Phase, 1), "seconds"),
     (Result, "requeue_after"),
+    (partial(Backoff, cap=100), "initial"),
+    (partial(Uniform, 1), "high"),
+    (partial(Normal, 1), "deviation"),
+    (partial(LogNormal, sigma=1), "median"),
+    (Exponential, "mean"),
     (Tuning, "event_ttl"),
 ]
 
@@ -58,3 +73,10 @@ async def test_the_client_takes_each_form(kube_cluster, span):
     assert await client.logs("web", since_seconds=span) == ""
     pod = await client.delete("pod/web", grace_period_seconds=span)
     assert pod.metadata.deletion_grace_period_seconds == 90
+
+
+def test_a_field_that_takes_a_distribution_also_takes_a_timedelta():
+    span = timedelta(seconds=90)
+    assert Script(start_delay=[span, Weighted({span: 1})]).start_delay == "90.0, weighted(90.0: 1)"
+    assert AutoscalerOptions(scale_down_delay_after_add=span).delay_after_add == 90
+    assert NodeFailure(at=Weighted({"90s": 1})).at == Weighted({90: 1})

@@ -12,9 +12,11 @@ from math import exp, isfinite, log
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import force_setattr
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.aliases import accept_chance_as_rng
+from kube.base.durations import Seconds, convert_duration_fields, unwrap_timedelta
 from kube.cri.simulated import annotation_values
 
 
@@ -30,12 +32,13 @@ class Distribution(Struct, frozen=True):
 class Uniform(Distribution, frozen=True):
     """The uniform distribution between ``low`` and ``high``."""
 
-    low: float
+    low: Seconds
     """The lower bound, in seconds if the value is a time."""
-    high: float
+    high: Seconds
     """The upper bound, in the same unit as ``low``."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "low", "high")
         _require_valid_parameters(0 <= self.low <= self.high < float("inf"))
 
     @accept_chance_as_rng
@@ -50,12 +53,13 @@ class Uniform(Distribution, frozen=True):
 class Normal(Distribution, frozen=True):
     """The normal distribution, with negative values clamped to 0."""
 
-    mean: float
+    mean: Seconds
     """The mean before clamping, in seconds if the value is a time."""
-    deviation: float
+    deviation: Seconds
     """The standard deviation, in the same unit as ``mean``."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "mean", "deviation")
         _require_valid_parameters(
             isfinite(self.mean) and self.mean >= 0 and isfinite(self.deviation) and self.deviation >= 0
         )
@@ -72,10 +76,11 @@ class Normal(Distribution, frozen=True):
 class Exponential(Distribution, frozen=True):
     """The exponential distribution, which models the time between independent events."""
 
-    mean: float
+    mean: Seconds
     """The mean, in seconds if the value is a time."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "mean")
         _require_valid_parameters(0 < self.mean < float("inf"))
 
     @accept_chance_as_rng
@@ -90,12 +95,13 @@ class Exponential(Distribution, frozen=True):
 class LogNormal(Distribution, frozen=True):
     """The log-normal distribution. A larger ``sigma`` gives a longer tail of large values."""
 
-    median: float
+    median: Seconds
     """The median, in seconds if the value is a time."""
     sigma: float
     """The standard deviation of the value's natural logarithm."""
 
     def __post_init__(self) -> None:
+        convert_duration_fields(self, "median")
         _require_valid_parameters(0 < self.median < float("inf") and 0 <= self.sigma <= 10)
 
     @accept_chance_as_rng
@@ -114,6 +120,7 @@ class Weighted(Distribution, frozen=True):
     """The relative weight of each value. The weights need not add up to 1."""
 
     def __post_init__(self) -> None:
+        force_setattr(self, "weights", {unwrap_timedelta(each): self.weights[each] for each in self.weights})
         numbers = self.weights.values()
         _require_valid_parameters(all(0 <= number < float("inf") for number in numbers) and sum(numbers) > 0)
 
@@ -183,6 +190,9 @@ def parse_duration_or_distribution(given: Any) -> float | Distribution:
     """Converts a number, string or distribution to seconds or a Distribution. Raises ValueError with a
     message for users.
     """
+    given = unwrap_timedelta(given)
+    if isinstance(given, Weighted):
+        return Weighted({parse_duration_or_distribution(each): given.weights[each] for each in given.weights})
     if isinstance(given, Distribution) or (isinstance(given, int | float) and given >= 0):
         return given
     try:

@@ -9,6 +9,7 @@ from msgspec import Struct
 from msgspec.structs import force_setattr
 
 from kube.apimachinery.config_files import FieldError
+from kube.base.durations import Span
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.simulated.behaviour import PullBehaviour
 from kube.cri.simulated.distributions import (
@@ -19,7 +20,7 @@ from kube.cri.simulated.distributions import (
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
-    AnyTime = float | str | Distribution
+    AnyTime = Span | Distribution
 else:
     AnyTime = Any
 

@@ -9,13 +9,14 @@ from msgspec import Struct
 from msgspec.structs import asdict, force_setattr
 
 from kube.apimachinery.config_files import FieldError
+from kube.base.durations import Span, unwrap_timedelta
 from kube.cri.simulated.behaviour import PREFIX, validate_annotation_value
 
 if TYPE_CHECKING:
     from kube.cri.simulated.distributions import Distribution, Weighted
     from kube.cri.simulated.timelines import Phase
 
-    Duration = float | str | Distribution
+    Duration = Span | Distribution
     Durations = Duration | Sequence[Duration]
     ExitCodes = int | str | Weighted | Sequence[int | str | Weighted]
     Amounts = float | str | Phase | Sequence[Phase | str]
@@ -32,7 +33,7 @@ class Script(
     """Defines the behaviour of a simulated container. The fields are the annotation keys described in
     docs/guides/simulated-nodes.md. Raises FieldError if a value is invalid.
 
-    A duration is a number of seconds, a string such as ``500ms``, or a distribution.
+    A duration is a number of seconds, a string such as ``500ms``, a timedelta, or a distribution.
 
     If a field is set to a list, the first value applies to the container's first start, the second to its
     second start, and so on. For resource usage and probe results, a list instead gives the values over time.
@@ -116,4 +117,4 @@ class Script(
 def _to_annotation_value(value: Any, separator: str) -> str:
     if isinstance(value, list | tuple):
         return separator.join([_to_annotation_value(each, separator) for each in value])
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    return str(value).lower() if isinstance(value, bool) else str(unwrap_timedelta(value))

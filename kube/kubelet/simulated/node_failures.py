@@ -11,6 +11,7 @@ from msgspec.structs import force_setattr
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.durations import Span
 from kube.cri.simulated.distributions import (
     Distribution,
     draw_if_distribution,
@@ -19,7 +20,7 @@ from kube.cri.simulated.distributions import (
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
-    AnyTime = float | str | Distribution
+    AnyTime = Span | Distribution
 else:
     AnyTime = Any
 

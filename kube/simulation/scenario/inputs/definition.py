@@ -11,6 +11,7 @@ from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError, Path
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.names import name_is_dns_label
+from kube.base.durations import Span
 from kube.cri.simulated.distributions import Distribution
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
@@ -21,7 +22,7 @@ from kube.simulation.scenario.inputs.values import NodeCount, RatePerSecond, Rea
 from kube.simulation.scenario.names import did_you_mean_hint
 
 if TYPE_CHECKING:
-    AnyTime = float | str | Distribution
+    AnyTime = Span | Distribution
 else:
     AnyTime = Any
 _AFTER_END_MESSAGE: Final = "the simulation has ended by then"
