@@ -7,7 +7,10 @@ import pytest
 from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.userspace import udp
 from tests.clock import FakeClock
+from tests.platforms import needs
 from tests.store.waiting import until
+
+pytestmark = needs.namespaces  # only real nodes forward UDP
 
 A, B, C = (("127.0.0.1", port) for port in (1, 2, 3))
 
