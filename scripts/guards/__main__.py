@@ -47,7 +47,7 @@ def update_copy(copy: Path, guards: Sequence[Guard]) -> None:
     for path, original in originals.items():
         target, content = copy / path, original.read_bytes()
         if path in instrumented:
-            content = instrument(content, [each for each in guards if each.path == path])
+            content = instrument(content, [each for each in guards if each.path == path], copy)
         if not target.exists() or target.read_bytes() != content:
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_bytes(content)

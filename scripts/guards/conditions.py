@@ -57,12 +57,15 @@ def _split_condition(test: ast.expr, replacement: bool) -> Iterator[tuple[ast.ex
         yield test, replacement
 
 
-def instrument(source: bytes, guards: Iterable[Guard]) -> bytes:
+def instrument(source: bytes, guards: Iterable[Guard], copy: Path) -> bytes:
     """A removed condition is still evaluated, because it may assign a name."""
     lines = source.splitlines(keepends=True)
+    # A script that runs with `python -I` does not have the copy on its path.
+    load = f"__import__('sys').path.append({str(copy)!r}) or __import__('guard_switch')"
+    switch = f"(__import__('sys').modules.get('guard_switch') or {load})"
     insertions = []
     for _, node, replacement, key in guards:
-        insertions.append((node.lineno, node.col_offset, f"__import__('guard_switch').check({key!r}, ("))
+        insertions.append((node.lineno, node.col_offset, f"{switch}.check({key!r}, ("))
         insertions.append((node.end_lineno or 0, node.end_col_offset or 0, f"), {replacement})"))
     for number, column, text in sorted(insertions, reverse=True):
         line = lines[number - 1]
