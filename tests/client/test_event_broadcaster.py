@@ -10,6 +10,7 @@ from kube.base.clock import LoopClock
 from kube.client.errors import ConnectionFailedError
 from kube.client.event_broadcaster import EventBroadcaster
 from tests.cluster.harness import EPOCH, build_running_pod, create_api, on_virtual_time
+from tests.logs import list_problems
 
 
 @on_virtual_time
@@ -29,4 +30,4 @@ async def test_it_waits_only_for_events_that_are_on_their_way_and_may_give_up(ca
         recorder.event(pod, "Normal", "Started", "")
         await asyncio.sleep(1)
         await asyncio.wait_for(recorder.give_head_start(pod), 0.1)
-    assert not caplog.text
+    assert not list_problems(caplog.records)

@@ -20,6 +20,7 @@ from tests.cluster.harness import (
     list_writes,
     on_virtual_time,
 )
+from tests.logs import list_problems
 
 
 @on_virtual_time
@@ -51,7 +52,10 @@ async def test_a_joined_node_sends_no_request_until_another_process_takes_it(cap
     async with ActorSystem(clock=LoopClock(EPOCH)) as system:
         system.components.spawn(lambda: node_owner.OwnerWatcher(client, "n", "me"), name="owner")
         await asyncio.sleep(1)
-        assert ([each.verb for each in api.requests], caplog.text) == (["list", "watch"], "")
+        assert ([each.verb for each in api.requests], list_problems(caplog.records)) == (
+            ["list", "watch"],
+            [],
+        )
         api.put(build_node("n", {OWNER: "other"}))
         with pytest.raises(UnrecoverableError, match="has taken over"):
             await asyncio.wait_for(system.wait(), 1)

@@ -13,6 +13,7 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.base.clock import LoopClock
 from kube.cluster.process_limits import ProcessLimitReporter
 from tests.cluster.harness import EPOCH, build, build_namespaced, create_api, on_virtual_time, owned_by
+from tests.logs import list_problems
 
 
 def build_slice(name, node, *, ready=True, controller=True):
@@ -54,4 +55,4 @@ async def test_each_limit_is_reported_once(has_external_store, expected, caplog)
             for each in OBJECTS:
                 change(each)
             await asyncio.sleep(1)
-    assert (sorted(names), caplog.text) == (expected, "")
+    assert (sorted(names), list_problems(caplog.records)) == (expected, [])

@@ -16,6 +16,7 @@ from tests.cluster.harness import (
     on_virtual_time,
     open_virtual_store,
 )
+from tests.logs import list_problems
 
 ON_NODE = {
     "required": {
@@ -73,7 +74,7 @@ async def test_files_without_a_volume_are_reported_unless_a_real_node_does_that(
     async with open_virtual_store() as store:
         await record_volume_use(store, program_directory_name(volume))
         await check_volume_files(config, store, [volume], [], None)
-        assert not caplog.text
+        assert not list_problems(caplog.records)
         await check_volume_files(config, store, [], [], None)
     assert ("data without a PersistentVolume" in caplog.text) == (runtime == "simulated")
 

@@ -7,6 +7,7 @@ from stepping import FAILURE, NOT_FOUND, Stepper
 from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.api.types.core_v1 import Node, NodeCondition, Taint
 from kube.apimachinery.meta.v1 import ObjectMeta
+from tests.logs import list_problems
 from tests.variants import vary
 
 POD = pod("web")
@@ -33,7 +34,7 @@ async def test_a_terminating_pod_goes_if_it_has_no_node_in_service(cached, actio
     stepper = Stepper("podgc", *cached)
     assert await stepper.reconcile("gc", without="requeue") == actions
     assert stepper.written is None or stepper.written["status"] == {"phase": "Failed"}
-    assert not caplog.text
+    assert not list_problems(caplog.records)
 
 
 @pytest.mark.parametrize(

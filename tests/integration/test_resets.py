@@ -26,6 +26,7 @@ from kube.dns.server import DnsServer
 from kube.etcd.server.server import EtcdServer
 from kube.proxy.userspace.tcp import TcpListener
 from kube.store.local import LocalStore, StoreConfig
+from tests.logs import list_problems
 
 Served = Callable[[], AbstractAsyncContextManager[int]]
 """Runs a server, and gives its port."""
@@ -198,4 +199,4 @@ def test_a_proxy_may_stop_at_any_moment_while_it_connects(loop, caplog: pytest.L
     with loopback() as endpoint, asyncio.Runner(loop_factory=loop) as runner:
         for iterations in range(20):
             runner.run(stop_after(iterations, endpoint.getsockname()))
-    assert not [each.getMessage() for each in caplog.records if each.levelno >= logging.ERROR]
+    assert not list_problems(each for each in caplog.records if each.levelno >= logging.ERROR)

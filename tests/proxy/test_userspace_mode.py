@@ -16,9 +16,9 @@ from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import ask_name
+from tests.logs import list_problems
 from tests.platforms import needs
 from tests.proxy.driver import IP, SETTINGS
-from tests.proxy.logs import list_problems
 from tests.proxy.loopback import LoopbackNode
 
 A, B = (ServicePortName("default", "web", each, "TCP") for each in "ab")

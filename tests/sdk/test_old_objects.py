@@ -16,6 +16,7 @@ from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from kube.sdk.crd.schema import build_schema
 from kube.sdk.webhooks.conversion import convert
 from kube.sdk.webhooks.webhook import Conversion
+from tests.logs import list_problems
 from tests.sdk.contract.world import manifest
 from tests.sdk.sites import OPEN_CRD, Route, Site, SiteStatus, stored
 from tests.sdk.test_deployed_controller import do_nothing, on_virtual_time
@@ -145,7 +146,7 @@ async def test_an_unfit_object_is_skipped_until_it_is_deleted(cluster, client, c
         caplog.clear()
         await client.delete("site/shop")
         await asyncio.sleep(1)
-    assert (seen, caplog.text) == ([True], "")
+    assert (seen, list_problems(caplog.records)) == ([True], [])
     async with Controller(Site, record).running(client):
         await asyncio.sleep(1)
     assert "skipping an object" in caplog.text
@@ -159,7 +160,7 @@ async def test_an_unfit_object_may_disappear_between_two_reads(cluster, client, 
         await asyncio.sleep(3)
         await client.delete("site/shop")
         await asyncio.sleep(5)
-    assert ["skipping an object" in each for each in caplog.messages] == [True]
+    assert ["skipping an object" in each for each in list_problems(caplog.records)] == [True]
 
 
 async def test_a_wrong_type_that_was_stored_already_does_not_fail_a_conversion():

@@ -27,6 +27,7 @@ from kube.sdk.webhooks.configuration import Route
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import list_functions
 from kube.testing import serving_certificate
+from tests.logs import list_problems
 from tests.sdk.sites import OPEN_CRD, Site, SiteSpec, site, stored
 from tests.sdk.test_controller import on_virtual_time
 from tests.sdk.test_deployed_controller import BARE, do_nothing
@@ -299,4 +300,4 @@ async def test_another_version_without_a_conversion_is_not_a_failure_of_the_func
         Reviewer({"/a": Route(Site, ("example.com", "v1", "sites"), hook)}, None)
     ) as reviewer:
         _, body = await reviewer("/a", json.dumps(review).encode())
-    assert (json.loads(body)["response"]["allowed"], caplog.text) == (False, "")
+    assert (json.loads(body)["response"]["allowed"], list_problems(caplog.records)) == (False, [])

@@ -7,6 +7,7 @@ import pytest
 from kube.store.errors import LeaseLostError, LockLostError, NoLeaderError, RequestTimeoutError, StoppedError
 from kube.store.locks import LockWaiterQueue
 from tests.cluster.harness import on_virtual_time, open_virtual_store
+from tests.logs import list_problems
 
 
 def fail_with(error, delay=0):
@@ -88,7 +89,7 @@ async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
         for iterations in range(12):
             with pytest.raises(LockLostError):
                 await hold(iterations)
-    assert not caplog.text
+    assert not list_problems(caplog.records)
 
 
 @on_virtual_time

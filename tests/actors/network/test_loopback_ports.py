@@ -15,8 +15,8 @@ from kube.actors.network.loopback_ports import (
 from kube.proxy.network import ProcessNetworkNamespace
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import ask_name
+from tests.logs import list_problems
 from tests.platforms import needs
-from tests.proxy.logs import list_problems
 
 
 @pytest.mark.parametrize("text", ["80", "65536:30080", "80:0", "80:65536"])

@@ -17,7 +17,7 @@ from kube.base.clock import LoopClock
 from kube.cri.interface import RuntimeServiceError
 from tests.cri.network.objects import pod, policy
 from tests.cri.programs.workloads import build_pod
-from tests.proxy.logs import list_problems
+from tests.logs import list_problems
 from tests.store.waiting import until
 
 

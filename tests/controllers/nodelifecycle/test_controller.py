@@ -12,6 +12,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
 from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
 from tests.controllers.nodelifecycle.test_roster import node
+from tests.logs import list_problems
 from tests.variants import vary
 
 READY, ILL, NEW = node("node"), node("node", "False"), Node(metadata=ObjectMeta(name="node"))
@@ -56,7 +57,7 @@ async def monitor(stepper, after):
 async def test_a_silent_node_and_its_ready_pods_are_marked_once(cached, responses, first, second, caplog):
     stepper = await start(pod("web"), *cached, responses=responses)
     assert [await monitor(stepper, after) for after in (55, 10)] == [first, second]
-    assert not caplog.text
+    assert not list_problems(caplog.records)
 
 
 @pytest.mark.parametrize("has_recovered", [False, True])

@@ -16,8 +16,8 @@ from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.proxier import ProxierError
 from kube.proxy.settings import ProxierSettings
 from tests.cri.gate import refuse
+from tests.logs import list_problems
 from tests.proxy.driver import IP, SETTINGS, Proxy, here
-from tests.proxy.logs import list_problems
 from tests.proxy.objects import endpoint, endpoint_slice, service
 from tests.proxy.traffic import ask, connect
 

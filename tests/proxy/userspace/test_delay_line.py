@@ -6,7 +6,7 @@ import pytest
 
 from kube.proxy.userspace.delay_line import DelayLine
 from kube.simulation.loop import run
-from tests.proxy.logs import list_problems
+from tests.logs import list_problems
 
 
 @pytest.mark.parametrize(

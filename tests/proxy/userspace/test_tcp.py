@@ -9,7 +9,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.userspace import tcp
 from tests.cri.programs.workloads import connect
-from tests.proxy.logs import list_problems
+from tests.logs import list_problems
 from tests.store.waiting import until
 
 SOCKETS = ProcessNetworkNamespace()

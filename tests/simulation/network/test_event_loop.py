@@ -8,6 +8,7 @@ import pytest
 from kube.simulation import run
 from kube.simulation.loop import DeadlockError, UnsupportedIOError
 from kube.simulation.network import options
+from tests.logs import list_problems
 from tests.simulation.network.pods import get_timeline
 from tests.simulation.patches.runs import Container
 
@@ -148,7 +149,7 @@ def test_the_servers_and_transports_of_a_killed_container_close_without_errors(c
 
     container, handles = None, []
     call_loop(main)
-    assert not caplog.text
+    assert not list_problems(caplog.records)
 
 
 def test_a_probe_that_closes_early_is_not_in_the_timeline():

@@ -11,6 +11,7 @@ from kube import Cluster
 from kube.api.helpers.pods import is_pod_ready
 from kube.simulation import LoopClock
 from tests.cri.programs.workloads import build_pod
+from tests.logs import list_problems
 from tests.simulation.network.pods import (
     add_pod,
     add_service,
@@ -239,7 +240,7 @@ async def test_deleted_objects_leave_the_network(kube_cluster, caplog):
         await kube_cluster.client.delete(name)
     await asyncio.sleep(30)
     assert await call(ip) == "timeout"
-    assert not [each for each in caplog.records if each.levelno >= logging.ERROR]
+    assert not list_problems(each for each in caplog.records if each.levelno >= logging.ERROR)
 
 
 async def test_the_timeline_has_only_the_changes_that_matter(kube_cluster):
@@ -314,7 +315,7 @@ async def test_a_dead_node_with_a_simulated_pod_causes_no_error(kube_cluster, ca
     await kube_cluster.kill_node("node-0")
     await add_service(kube_cluster, "web")
     assert await call("web") == "timeout"
-    assert not [each for each in caplog.records if each.levelno >= logging.ERROR]
+    assert not list_problems(each for each in caplog.records if each.levelno >= logging.ERROR)
 
 
 async def look_up_unknown_name(pod):

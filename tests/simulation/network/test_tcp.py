@@ -13,6 +13,7 @@ from kube.simulation.loop import DeadlockError
 from kube.simulation.network import options
 from kube.simulation.network.hosts import Host
 from kube.simulation.network.tcp import WINDOW_BYTES, ConnectedSocket, PacketLostError, Path
+from tests.logs import list_problems
 
 KEEPALIVE = {options.KEEPALIVE: 1, options.KEEP_IDLE: 30, options.KEEP_INTERVAL: 5, options.KEEP_COUNT: 3}
 
@@ -214,4 +215,4 @@ def test_a_reader_is_called_only_while_it_is_registered_and_has_data(meanwhile, 
         assert seen == [(owner.get(), b"x")] * calls
 
     run(main())
-    assert not caplog.text
+    assert not list_problems(caplog.records)
