@@ -16,8 +16,10 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.client.typed import TypedClient
 
 _POLL_SECONDS: Final = 0.01
-_STATUS_TIMEOUT_SECONDS: Final = 1.0
-"""A workload's status need not change: its controller may be disabled, or the replacement may be ready at once."""
+_MAX_POLLS: Final = 100
+"""A workload's status need not change: its controller may be disabled, or the replacement may be ready at once.
+A timeout could expire on a busy machine before the controllers have run.
+"""
 
 
 async def take_out_of_service(client: TypedClient, name: str) -> None:
@@ -34,10 +36,12 @@ async def take_out_of_service(client: TypedClient, name: str) -> None:
         with suppress(NotFoundError):
             meta = pod.metadata
             await client.delete(Pod, meta.name, namespace=meta.namespace, grace_period_seconds=0)
-    with suppress(TimeoutError):
-        async with asyncio.timeout(_STATUS_TIMEOUT_SECONDS):
-            for each in workloads:
-                await _wait_for_new_status(client, each)
+    for _ in range(_MAX_POLLS):
+        while workloads and await _has_changed(client, workloads[0]):
+            del workloads[0]
+        if not workloads:
+            return
+        await asyncio.sleep(_POLL_SECONDS)
 
 
 async def _get_workloads(client: TypedClient, owned: Iterable[Any]) -> list[Any]:
@@ -50,11 +54,12 @@ async def _get_workloads(client: TypedClient, owned: Iterable[Any]) -> list[Any]
     return list(found.values())
 
 
-async def _wait_for_new_status(client: TypedClient, workload: Any) -> None:
+async def _has_changed(client: TypedClient, workload: Any) -> bool:
     meta = workload.metadata
-    with suppress(NotFoundError):
-        while await client.get(type(workload), meta.name, namespace=meta.namespace) == workload:  # noqa: ASYNC110  # it takes milliseconds
-            await asyncio.sleep(_POLL_SECONDS)
+    try:
+        return bool(await client.get(type(workload), meta.name, namespace=meta.namespace) != workload)
+    except NotFoundError:
+        return True
 
 
 async def return_to_service(client: TypedClient, name: str) -> None:

@@ -122,3 +122,13 @@ async def test_a_copy_does_not_start_a_node_only_because_its_name_fits_a_group()
     async with create_cluster(snapshot=snapshot, node_groups=groups, controllers=["*"]) as copy:
         await asyncio.sleep(1)
         assert set(copy.nodes) == {"node-0"}
+
+
+@on_virtual_time
+async def test_an_eviction_waits_for_the_new_status_although_the_process_was_held_up():
+    workload, loop = build_namespaced(ReplicaSet, "w"), asyncio.get_running_loop()
+    api, client = create_api(build_node("n"), workload, build_running_pod("a", "n", owned_by("ReplicaSet")))
+    loop.call_at(0.1, loop.set_time, 60)
+    loop.call_at(60.1, api.put, workload)
+    await take_out_of_service(client, "n")
+    assert 60.1 <= loop.time() < 60.2
