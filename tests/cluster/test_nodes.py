@@ -131,4 +131,4 @@ async def test_an_eviction_waits_for_the_new_status_although_the_process_was_hel
     loop.call_at(0.1, loop.set_time, 60)
     loop.call_at(60.1, api.put, workload)
     await take_out_of_service(client, "n")
-    assert 60.1 <= loop.time() < 60.2
+    assert loop.time() == pytest.approx(60.1, abs=0.02)
