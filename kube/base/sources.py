@@ -3,7 +3,8 @@
 import sys
 import traceback
 from importlib import import_module
-from importlib.machinery import SourceFileLoader
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
 from pathlib import Path
 from types import ModuleType
 
@@ -36,7 +37,8 @@ def build_module_name(path: Path) -> str:
 def _run_file(path: Path) -> ModuleType:
     name = build_module_name(path)
     if name not in sys.modules:
-        module = sys.modules[name] = ModuleType(name)
-        module.__file__, module.__package__ = str(path), ""
-        SourceFileLoader(name, str(path)).exec_module(module)
+        loader = SourceFileLoader(name, str(path))
+        module = sys.modules[name] = module_from_spec(ModuleSpec(name, loader, origin=str(path)))
+        module.__file__ = str(path)
+        loader.exec_module(module)
     return sys.modules[name]
