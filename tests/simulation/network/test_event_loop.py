@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from contextlib import closing
 
 import pytest
 
@@ -101,7 +102,8 @@ def test_keepalive_within_a_host_hides_no_deadlock():
         await listen_on(loop, "localhost")
         reader, writer = await asyncio.open_connection("localhost", 80)
         writer.get_extra_info("socket").setsockopt(*options.KEEPALIVE, 1)
-        await reader.read()
+        with closing(writer):
+            await reader.read()
 
     with pytest.raises(DeadlockError):
         call_loop(main)
@@ -138,7 +140,7 @@ def test_the_servers_and_transports_of_a_killed_container_close_without_errors(c
         _, writer = await asyncio.open_connection("localhost", 80)
         writer.transport.pause_reading()
         writer.write(bytes(10**6))
-        handles.extend([writer.transport.resume_reading, writer.transport.abort, server.close])
+        handles.extend([writer.transport.resume_reading, writer.transport.abort, writer.close, server.close])
         container.kill()
 
     async def main(_):
