@@ -184,6 +184,7 @@ class PatchedLoop(VirtualTimeLoop):
             super().run_forever()
         finally:
             SCOPE.loop = None
+            self.native_sockets.check()
             self.activate_modules(None)
 
     def _run_once(self) -> None:
@@ -191,10 +192,11 @@ class PatchedLoop(VirtualTimeLoop):
         (self._resumable.pop(0) if self._resumable else greenlet(self._iterate)).switch()
 
     def _iterate(self) -> None:
-        timers, due = self._timers, self._due
+        timers, due, native_sockets = self._timers, self._due, self.native_sockets
         self._wake_waiters()  # the callback that has just blocked may have made others ready
         while True:
-            self.native_sockets.check()
+            if not due:
+                native_sockets.check()
             self._clock_reads = 0
             self._busy_iterations = self._busy_iterations + 1 if due else 0
             # A task that a timer wakes must see that timer's time, so that a sleep has its exact length.

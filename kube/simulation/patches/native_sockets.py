@@ -7,12 +7,8 @@ import sys
 from collections.abc import Callable, Container
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Final
 
 from kube.simulation.network.findings import REAL_TIME_ADVICE, Findings
-
-_MARGIN: Final = 8
-"""A library may have closed some descriptors that it opened before its socket."""
 
 
 class NativeSockets:
@@ -42,7 +38,7 @@ class NativeSockets:
         if free != self._lowest_free:
             low, high = sorted((free, self._lowest_free))
             self._lowest_free = free
-            for descriptor in range(low, high + _MARGIN):
+            for descriptor in range(low, high + 1):
                 self._inspect(descriptor)
 
     def _inspect(self, descriptor: int) -> None:

@@ -126,7 +126,7 @@ TABLE: Final = (
     Row("asyncio:BaseEventLoop", "run_forever run_until_complete", outside.run_event_loop),
     Row("uvloop:Loop", "run_forever run_until_complete", outside.run_event_loop),
     Row("psycopg:AsyncConnection", "connect", refuse("psycopg's AsyncConnection", "use asyncpg")),
-    # NativeSockets finds the other libraries, but only if their sockets outlast a callback.
+    # NativeSockets finds the other libraries, but only if a socket stays open while virtual time passes.
     Row("pyodbc", "connect", warn_of_native_client("pyodbc", "a driver in pure Python")),
     Row("pymssql", "connect", warn_of_native_client("pymssql", "python-tds")),
     Row("pylibmc:Client", "__init__", warn_of_native_client("pylibmc", "pymemcache")),
