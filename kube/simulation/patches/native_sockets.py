@@ -60,7 +60,7 @@ class NativeSockets:
 
 
 def _get_ports(descriptor: int) -> tuple[int, int]:
-    """Returns the local and the remote port, or 0 where there is none."""
+    """Returns the local and the remote port. A missing port is 0."""
     local = remote = 0
     with suppress(OSError):
         # With a default timeout, Python makes each socket that it wraps non-blocking.
