@@ -2,7 +2,7 @@
 
 import platform
 
-VERSION = "0.7.0"
+VERSION = "0.8.0"
 
 KUBERNETES_MAJOR = "1"
 KUBERNETES_MINOR = "37"
