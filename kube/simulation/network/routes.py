@@ -34,7 +34,7 @@ class NodeRoutes:
         before = self._index.servers
         removed = []
         for name, server in changes.items():
-            if server is None or name.protocol != "TCP":
+            if server is None:
                 self._balancers.pop(name, None)
                 continue
             if name in before and name in self._used:

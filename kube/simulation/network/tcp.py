@@ -408,8 +408,7 @@ class ConnectedSocket(MemorySocket):
 
     def open_window(self, size: int) -> None:
         self.window += size
-        if self.writer.callback is not None:
-            self.writer.schedule()
+        self.writer.schedule()
 
 
 def _is_zero_linger(value: int | bytes) -> bool:
@@ -447,8 +446,7 @@ class ListeningSocket(MemorySocket):
         return connection, connection.getpeername()
 
     def close(self) -> None:
-        if not self.is_closed:
-            super().close()
-            self._on_close()
-            while self._backlog:
-                self._backlog.popleft().reset(f"{self.process.host} stopped listening")
+        super().close()
+        self._on_close()
+        while self._backlog:
+            self._backlog.popleft().reset(f"{self.process.host} stopped listening")
