@@ -81,7 +81,16 @@ def fail_in_done_callback():
     future.set_result(None)
 
 
+def report_to_loop(loop):
+    """A transport reports the failure of its protocol in this way."""
+    try:
+        raise_error()
+    except KeyError as error:
+        loop.call_exception_handler({"message": "Fatal error", "exception": error})
+
+
 BACKGROUND_WORK = {
+    "reported to the loop": report_to_loop,
     "logged in a thread": lambda loop: loop.run_in_executor(None, fail_in_done_callback),
     "logged in a callback": lambda loop: loop.call_soon(fail_in_done_callback),
     "a built-in as callback": lambda loop: loop.call_soon({}.pop, "background"),

@@ -3,9 +3,11 @@
 import os
 import subprocess
 import sys
+from types import ModuleType, SimpleNamespace
 
 import pytest
 
+from kube.testing import redirect
 from tests.platforms.home import home_variables
 
 TESTS = """
@@ -46,3 +48,21 @@ def test_clients_that_have_read_the_outer_kubeconfig_use_the_cluster_of_the_test
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
     }
     subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, env=os.environ | outer, check=True)
+
+
+@pytest.mark.parametrize(
+    ("name", "variables"),
+    [
+        ("kube.defaults", {"KUBECONFIG": "~/.kube/config"}),
+        ("unrelated", {}),
+        ("importer", {"KUBE_CONFIG_DEFAULT_LOCATION": "new", "Configuration": SimpleNamespace(_default=1)}),
+    ],
+)
+def test_modules_that_are_no_clients_stay_as_they_are(name, variables):
+    module = ModuleType(name)
+    vars(module).update(variables)
+    before = dict(vars(module))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(redirect, "sys", SimpleNamespace(modules={name: module}))
+        redirect.redirect_clients(patch, "new")
+        assert vars(module) == before

@@ -1,6 +1,7 @@
 """What a run reports about programs that crash or never run."""
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -83,3 +84,20 @@ def test_the_note_names_only_the_unused_rules_and_the_images_without_one():
 @pytest.mark.kube_simulation(seeds=1)
 async def test_the_fixture_has_a_cluster_without_any_settings(kube_cluster):
     assert list(kube_cluster.nodes) == ["node-0"]
+
+
+def test_the_cluster_runs_even_if_the_test_does_not_take_the_fixture():
+    async def web(pod):
+        started.add(pod.name)
+
+    started = set()
+    run = SeededRun(0, is_verbose=False, programs={"web": web}, manifests=build_pod())
+    run.call(lambda: asyncio.sleep(5), {})
+    assert started == {"web"}
+
+
+def test_a_run_works_outside_the_main_thread():
+    run = SeededRun(0, is_verbose=False)
+    with ThreadPoolExecutor() as executor:
+        executor.submit(run.call, lambda: asyncio.sleep(5), {}).result()
+    assert "5.000s   the test ended" in run.report

@@ -202,3 +202,35 @@ def test_mistakes_fail_with_their_cause_with_and_without_pytest_asyncio(tmp_path
         "2 failed, 2 passed",
     ):
         assert expected in output
+    assert "skip or xfail in the test itself" not in output
+
+
+OWN_OUTCOMES = """
+import pytest
+
+pytestmark = pytest.mark.kube_simulation(seeds=1)
+
+@pytest.fixture
+async def opened(): ...
+
+async def test_fixture(opened): ...
+
+async def test_skip():
+    pytest.skip("of the test")
+
+@pytest.mark.xfail(strict=True)
+async def test_unexpected_pass(): ...
+
+@pytest.mark.xfail
+async def test_expected_failure():
+    raise KeyError
+"""
+
+
+def test_skips_and_expected_failures_work_and_get_no_timeline(tmp_path):
+    (tmp_path / "test_it.py").write_text(OWN_OUTCOMES)
+    output = run_pytest(tmp_path, "--xfail-tb", "-rx")
+    assert "The fixture opened is async" in output
+    assert "1 failed, 1 skipped, 1 xfailed" in output
+    assert "Timeline of seed" not in output
+    assert "Last lines" not in output

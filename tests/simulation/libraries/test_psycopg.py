@@ -14,6 +14,7 @@ def test_a_pod_is_reached_through_the_network_and_the_host_with_a_warning(postgr
 
     async def test(kube_cluster):
         monkeypatch.setenv("PGHOST", await add_pod(kube_cluster, "db", image="db"))
+        psycopg.connect().close()
         with psycopg.connect(autocommit=True) as connection:
             assert connection.execute("SELECT 1").fetchone() == (1,)
             await kube_cluster.client.delete("pod/db")
@@ -21,6 +22,8 @@ def test_a_pod_is_reached_through_the_network_and_the_host_with_a_warning(postgr
             with pytest.raises(psycopg.OperationalError):
                 connection.execute("SELECT 1")
         psycopg.connect(f"postgresql://{postgres}").close()
+        with pytest.raises(psycopg.OperationalError, match="No such file"):
+            psycopg.connect(host="/absent")
 
     monkeypatch.setenv("PGUSER", "postgres")
     monkeypatch.setenv("PGPASSWORD", "example")

@@ -6,8 +6,9 @@ from contextlib import closing
 
 import pytest
 
+from kube.cri.programs.log import HostProgramContainerLog
 from kube.simulation import run
-from kube.simulation.loop import DeadlockError, UnsupportedIOError
+from kube.simulation.loop import DeadlockError, UnsupportedIOError, VirtualTimeLoop
 from kube.simulation.network import options
 from tests.logs import list_problems
 from tests.simulation.network.pods import get_timeline
@@ -161,5 +162,41 @@ def test_a_probe_that_closes_early_is_not_in_the_timeline():
         probe.send(b"x")
         probe.close()
         assert get_timeline() == ""
+
+    call_loop(main)
+
+
+def test_without_patches_a_server_takes_the_address_of_a_real_socket():
+    async def main(loop):
+        sock = socket.create_server(("127.0.0.1", 0))
+        await loop.create_server(asyncio.Protocol, sock=sock)
+        transport, _ = await loop.create_connection(asyncio.Protocol, *sock.getsockname())
+        assert transport.get_extra_info("peername") == sock.getsockname()
+
+    call_loop(main)
+
+
+def test_the_end_of_one_call_of_the_loop_unwinds_only_the_containers_that_have_ended():
+    async def start():
+        await Container(lambda: asyncio.sleep(0))
+        running = Container(lambda: asyncio.sleep(1000, 3))
+        await asyncio.sleep(1)
+        return running
+
+    with closing(VirtualTimeLoop()) as loop:
+        assert loop.run_until_complete(loop.run_until_complete(start())) == 3
+
+
+def test_the_timeline_does_not_blame_an_exit_on_an_earlier_traceback():
+    async def main(loop):
+        async def fail():
+            log.write_lines('Traceback:\n  File "app.py"\nKeyError: handled')
+            await asyncio.sleep(1)
+            log.write_lines("no database")
+            return 1
+
+        log = HostProgramContainerLog(loop.time)
+        await loop.network.create_process(loop.network.test_host, "web").run(fail, log)
+        assert "exit code 1: no database" in get_timeline()
 
     call_loop(main)

@@ -37,6 +37,8 @@ def play(monkeypatch):
             elif step in ("reply", "eof"):
                 server.send(b"x") if step == "reply" else server.shutdown(socket.SHUT_WR)
                 select.select([real], [], [])
+            elif step == "fill":
+                link.server.send(bytes(link.server.window))
             elif step == "fin":
                 link.client.shutdown(socket.SHUT_WR)
             elif step == "read":
@@ -69,7 +71,11 @@ SCRIPTS = {
     "a blocking command has none, and shortens none": ([BLOCKING, 1, REQUEST, 1], [1, 6]),
     "a prompt reply shortens none": ([REQUEST, 0.001, "reply", 5, "read", REQUEST, 1], [0, 0.4, b"x", 6]),
     "a finished server is not awaited": (["eof", 1, REQUEST, 1, "read", "count"], [0, 0, b"", 1]),
-    "nor beside an idle one": ([100, "connect", "eof", 1, REQUEST, 1], [5, 0, 0]),
+    "a client with a full window is not cut off": (["fill", "reply", "fin", 1, "count"], [0, 1]),
+    "a finished server beside an idle one is not awaited": (
+        [100, "connect", "eof", 1, REQUEST, 1],
+        [5, 0, 0],
+    ),
     "a finished client still gets its reply": (["fin", 1, "reply", 5, "read"], [5, 0.4, b"x"]),
     "the relay ends with both sides": (["eof", "fin", 1, "count"], [0, 0]),
 }

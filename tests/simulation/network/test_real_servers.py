@@ -148,3 +148,15 @@ def test_a_server_that_never_pauses_gets_a_warning_instead_of_stopping_the_clock
     monkeypatch.setattr(server_clock, "MAX_BUSY_SECONDS", 0.1)
     with pytest.warns(RuntimeWarning, match="A real server was busy"):
         run_with_server(busy_address, test)
+
+
+def test_deleting_the_pod_resets_all_connections_to_its_server(address):
+    async def test(cluster):
+        connections = [await connect(), await connect()]
+        await cluster.client.delete("pod/db")
+        await cluster.client.wait_for_deletion("pod/db")
+        for each in connections:
+            with pytest.raises(ConnectionError):
+                await echo(each)
+
+    run_with_server(address, test)

@@ -326,3 +326,11 @@ async def look_up_unknown_name(pod):
 async def test_a_pod_gets_the_address_of_a_service_that_does_not_exist_yet(kube_cluster):
     await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}))
     await kube_cluster.client.wait_for("pod/web", "Succeeded")
+
+
+@pytest.mark.kube_simulation(
+    service_cluster_ip_range="fd00:10:96::/112", cluster_cidr="fd00:10:244::/48", node_mask=64
+)
+async def test_a_pod_with_only_ipv6_gets_a_warning(kube_cluster):
+    await add_pod(kube_cluster, "web")
+    assert any("has no IPv6" in each.message for each in (await kube_cluster.client.list("events")).items)

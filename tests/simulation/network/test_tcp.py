@@ -125,6 +125,11 @@ def read(end):
             ["timed out, because 3 keepalive probes were lost"],
         ),
         ("cut 10000", None, []),
+        (
+            "server.power cut client.send client.send heal 10",
+            errno.ECONNRESET,
+            [LOST, "reset, because node n has restarted"],
+        ),
         ("client.keepalive cut client.send 100", None, [LOST]),
         ("client.keepalive client.timeout 100", None, []),
         (
@@ -143,7 +148,9 @@ def test_what_the_client_reads_and_the_timeline_says(script, client_reads, failu
     run(main())
 
 
-@pytest.mark.parametrize("script", ["client.kill", "client.close", "client.fin server.fin"])
+@pytest.mark.parametrize(
+    "script", ["client.kill", "client.close", "client.close client.keepalive", "client.fin server.fin"]
+)
 def test_keepalive_ends_with_its_connection_and_hides_no_deadlock(script):
     async def main():
         await Link().play(f"client.keepalive {script}")

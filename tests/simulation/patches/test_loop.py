@@ -46,3 +46,22 @@ async def test_code_that_polls_sees_time_pass():
 async def test_a_timer_that_keeps_setting_itself_for_now_sees_time_pass():
     while time.monotonic() < 2:
         await asyncio.sleep(1e-12)
+
+
+def test_a_close_timer_that_blocks_continues_on_time():
+    def block():
+        start = time.monotonic()
+        time.sleep(1)
+        lengths.append(time.monotonic() - start)
+
+    async def test():
+        for _ in range(2):
+            asyncio.get_running_loop().call_later(0.0001, block)
+        for _ in range(10):
+            await asyncio.sleep(0)
+        await asyncio.sleep(5)
+
+    lengths = []
+    for seed in range(5):
+        simulate(test, seed)
+    assert lengths == pytest.approx([1] * 10, abs=0.01)

@@ -221,3 +221,16 @@ def test_a_library_may_lack_what_the_table_replaces_or_change_it_between_runs(mo
         library.Producer = partial(int, version)
         with pytest.warns(RuntimeWarning, match="confluent-kafka connects from C"):
             assert simulate(test) == version
+
+
+@needs.socket_descriptors
+def test_a_non_blocking_socket_from_before_the_test_stays_so():
+    with socket.socket() as sock:
+        sock.setblocking(False)
+        simulate(lambda: asyncio.sleep(1))
+        assert not os.get_blocking(sock.fileno())
+
+
+def test_a_module_may_lack_a_class_whose_constructor_the_table_replaces(monkeypatch):
+    monkeypatch.setitem(sys.modules, "pylibmc", ModuleType("pylibmc"))
+    assert simulate(lambda: asyncio.sleep(1, "done")) == "done"

@@ -7,9 +7,11 @@ import socket
 import sys
 import threading
 import time
+import weakref
 
 import pytest
 
+from kube.simulation.scope import use_real_functions
 from tests.simulation.network.pods import get_timeline
 from tests.simulation.patches.runs import Container, simulation
 
@@ -189,3 +191,30 @@ async def test_a_container_does_not_wait_for_the_threads_of_others():
 async def test_a_failed_exit_without_output_says_so():
     assert await Container(lambda: asyncio.sleep(1, 3)) == 3
     assert "failed with exit code 3: no log" in get_timeline()
+
+
+async def test_a_real_call_of_a_container_has_the_hosts_variables():
+    async def main():
+        with use_real_functions():
+            assert "OF_CONTAINER" not in os.environ
+            sys.stdout.write("to the host\n")
+
+    assert await Container(main, OF_CONTAINER="1") == 0
+
+
+async def test_an_exit_after_a_kill_changes_nothing():
+    container = Container(lambda: asyncio.sleep(10))
+    await asyncio.sleep(1)
+    container.kill()
+    container.process.exit(3)
+    assert await container == 137
+
+
+async def test_a_container_that_creates_the_first_finalizer_does_not_run_those_of_the_host(monkeypatch):
+    async def main():
+        weakref.finalize(main, int).detach()
+
+    of_host = weakref.finalize(main, int)
+    monkeypatch.setattr(weakref.finalize, "_registered_with_atexit", False)
+    await Container(main)
+    assert of_host.detach()

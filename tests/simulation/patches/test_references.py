@@ -19,3 +19,14 @@ def test_each_kind_of_variable_is_replaced_unless_it_has_changed_meanwhile():
     calls = [holders.function, holders.kind.call, holders.bound, *holders.items, *targets]
     assert [each() for each in calls] == [*["new"] * 4, "changed", "old"]
     assert len(references) == 5
+
+
+def test_the_search_calls_no_property_of_a_holder():
+    class Holder:
+        __slots__ = ("value",)
+        costly = property(lambda _: calls.append("costly"))
+
+    calls, holder, targets = [], Holder(), [lambda: None]
+    holder.value = targets[0]
+    assert len(find_references(targets)) == 1
+    assert calls == []

@@ -390,3 +390,83 @@ async def test_sqlite_fails_at_once_where_waiting_would_be_a_deadlock(tmp_path, 
         with pytest.raises(sqlite3.OperationalError, match="locked"):
             reader.execute("DELETE FROM t")
     assert time.monotonic() < 0.001
+
+
+@pytest.mark.parametrize("is_in_container", [False, True])
+def test_the_run_ends_although_a_blocked_callback_catches_every_exception(is_in_container):
+    def block():
+        while True:
+            try:
+                time.sleep(1)
+            except (SystemExit, asyncio.CancelledError) as error:
+                caught.add(type(error))
+
+    async def main():
+        asyncio.get_running_loop().call_soon(block)
+        await asyncio.sleep(3)
+
+    async def test():
+        container = Container(main)
+        await asyncio.sleep(3)
+        container.kill()
+
+    caught = set()
+    simulate(test if is_in_container else main)
+    assert caught == {scheduler.RunEnded if is_in_container else asyncio.CancelledError}
+
+
+def test_a_thread_that_has_had_no_turn_by_the_end_of_its_container_never_runs():
+    async def main():
+        threading.Thread(target=steps.append, args=["ran"], daemon=True).start()
+
+    steps = []
+    simulate(lambda: Container(main))
+    assert steps == []
+
+
+def test_an_ended_container_does_not_unwind_the_threads_of_a_running_one():
+    def work():
+        try:
+            time.sleep(10_000)
+        finally:
+            steps.append("thread")
+
+    async def main():
+        threading.Thread(target=work, daemon=True).start()
+        try:
+            await asyncio.sleep(10_000)
+        finally:
+            steps.append("main")
+
+    async def test():
+        Container(main)
+        await Container(lambda: asyncio.sleep(1))
+
+    steps = []
+    simulate(test)
+    assert steps == ["main", "thread"]
+
+
+@simulation
+async def test_the_tests_own_callbacks_may_block_at_the_same_time():
+    def block(seconds):
+        time.sleep(seconds)
+        steps.append(seconds)
+
+    steps = []
+    for seconds in (2, 1):
+        asyncio.get_running_loop().call_soon(block, seconds)
+    await asyncio.sleep(3)
+    assert steps == [1, 2]
+
+
+def test_a_lock_from_an_import_is_found_in_each_run():
+    async def test():
+        with locks[0]:
+            time.sleep(1)
+            start = time.monotonic()
+            assert not locks[0].acquire(timeout=1)
+            return time.monotonic() - start
+
+    locks = [threading.Lock()]
+    assert [simulate(test), simulate(test)] == pytest.approx([1, 1])
