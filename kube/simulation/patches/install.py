@@ -100,14 +100,23 @@ class _Aliases:
             if stale := self._find_stale_switches():
                 self._search(stale)
                 self._apply()
-                clocks = [self.switches[path] for path in self.switches if path.startswith(_CLOCK_PATHS)]
+                clocks = {self.switches[path] for path in self.switches if path.startswith(_CLOCK_PATHS)}
                 if not stale.isdisjoint(clocks):
-                    self.real_clock_holders = list_foreign_holders([each.__wrapped__ for each in clocks])
+                    self.real_clock_holders = self._name_unchangeable_holders(clocks)
             self._counts = self._count_references()
             yield
         finally:
             self._undo()
             self._module_count = len(sys.modules)
+
+    def _name_unchangeable_holders(self, switches: set[_Switch]) -> set[str]:
+        holders = list_foreign_holders([each.__wrapped__ for each in switches])
+        if holders:  # another thread may have created them after the search
+            self._search(switches)
+            self._apply()
+        targets = {id(each.__wrapped__) for each in switches}
+        kinds = {type(each) for each in holders if targets.intersection(map(id, gc.get_referents(each)))}
+        return {f"{each.__module__}.{each.__name__}" for each in kinds}
 
     def _count_references(self) -> dict[_Switch, int]:
         """Leaves out classes, because each instance refers to its class."""

@@ -38,10 +38,9 @@ def find_references(targets: Collection[object]) -> list[tuple[int, Reference]]:
     return [found for holder in holders for found in _search_holder(holder, wanted)]
 
 
-def list_foreign_holders(targets: Collection[object]) -> set[str]:
-    """Names the classes whose instances still refer to a target after its variables were replaced."""
-    kinds = set(map(type, gc.get_referrers(*targets)))
-    return {f"{each.__module__}.{each.__name__}" for each in kinds if _is_foreign(each)}
+def list_foreign_holders(targets: Collection[object]) -> list[object]:
+    """Returns the instances that still refer to a target after its variables were replaced."""
+    return [each for each in gc.get_referrers(*targets) if _is_foreign(type(each))]
 
 
 def _is_foreign(kind: type) -> bool:

@@ -16,6 +16,7 @@ from time import monotonic
 import pytest
 
 from kube.simulation import run
+from kube.simulation.patches.references import find_references
 from tests.simulation.patches.runs import Container, simulate, simulation
 
 
@@ -74,6 +75,20 @@ def test_a_clock_that_cannot_be_replaced_gets_a_warning():
         simulate(draw_in_test)
     del holder
     simulate(draw_in_test)
+
+
+def test_a_holder_that_another_thread_creates_during_the_search_gets_no_warning(monkeypatch, recwarn):
+    def search_beside_thread(targets):
+        found = find_references(targets)
+        holders.append(Slotted())
+        holders[-1].clock = time.monotonic.__wrapped__
+        return found
+
+    holders = [Slotted() for _ in range(100)]  # new references cause a search
+    monkeypatch.setattr("kube.simulation.patches.install.find_references", search_beside_thread)
+    simulate(draw_in_test)
+    assert len(holders) > 100
+    assert not recwarn
 
 
 def draw():
