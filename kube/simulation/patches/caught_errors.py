@@ -6,10 +6,13 @@ import sys
 from typing import Any
 
 from kube.simulation.loop import VirtualTimeLoop
+from kube.simulation.patches.scheduler import RunEnded
 from kube.simulation.scope import SCOPE
 
 
 def observe_log_record(real: Any, logger: logging.Logger, record: logging.LogRecord) -> Any:
+    if record.exc_info and isinstance(record.exc_info[1], RunEnded):
+        return None  # an executor logs the unwinding of each idle worker as a critical error
     if record.levelno >= logging.ERROR:
         _report(logger, record.exc_info[1] if record.exc_info else sys.exception())
     return real(logger, record)

@@ -470,3 +470,8 @@ def test_a_lock_from_an_import_is_found_in_each_run():
 
     locks = [threading.Lock()]
     assert [simulate(test), simulate(test)] == pytest.approx([1, 1])
+
+
+def test_idle_workers_end_with_the_run_without_logging_an_error(caplog):
+    simulate(lambda: asyncio.to_thread(int))
+    assert "Exception in worker" not in caplog.text
