@@ -18,7 +18,7 @@ from pathlib import Path
 from threading import get_ident
 from typing import Any, Final, Protocol, TypeVar, TypeVarTuple
 
-from greenlet import getcurrent, greenlet
+from greenlet import enable_optional_cleanup, getcurrent, greenlet
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
@@ -92,6 +92,9 @@ class PatchedLoop(VirtualTimeLoop):
         self._held: dict[object, list[CallbackHandle]] = {}
         """The callbacks that wait for each blocked container."""
         self._resumable: list[greenlet] = []
+        # When a thread ends, greenlet would free the hub unless gc.get_referrers finds this loop, which it can't
+        # after gc.freeze() or during a collection. The interpreter would then crash later.
+        enable_optional_cleanup(False)
         self._hub = getcurrent()
         self._context = Context()
         self._modules: PrivateModules | None = None

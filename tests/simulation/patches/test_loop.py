@@ -1,5 +1,7 @@
 import asyncio
 import random
+import subprocess
+import sys
 import time
 
 import pytest
@@ -65,3 +67,29 @@ def test_a_close_timer_that_blocks_continues_on_time():
     for seed in range(5):
         simulate(test, seed)
     assert lengths == pytest.approx([1] * 10, abs=0.01)
+
+
+RUN_IN_THREAD = """
+import asyncio, gc, threading, time, kube.simulation
+
+async def main():
+    loops.append(asyncio.get_running_loop())
+
+def work():
+    kube.simulation.run(main(), patch=True)
+    gc.freeze()
+
+loops = []
+for _ in range(3):
+    thread = threading.Thread(target=work)
+    thread.start()
+    thread.join()
+    time.sleep(0.1)  # greenlet cleans up after the join, and nothing signals that
+    gc.unfreeze()
+    gc.collect()
+"""
+
+
+@pytest.mark.long
+def test_a_frozen_loop_that_outlives_its_thread_does_not_crash_the_interpreter():
+    subprocess.run([sys.executable, "-X", "dev", "-c", RUN_IN_THREAD], check=True)
