@@ -32,12 +32,13 @@ _current_cause = CURRENT.get
 
 
 class InFlightMessageHandler(NamedTuple):
-    """An async handler in progress: its awaitable, its message and reply, and its start time."""
+    """An async handler in progress: its awaitable, its message and reply, its start time and its cause."""
 
     awaitable: Awaitable[Any]
     message: Any
     reply: Reply[Any] | None
     begin: float
+    cause: Cause | None
 
 
 class MessageDispatcherOwner(Protocol):
@@ -133,7 +134,7 @@ class MessageDispatcher:
                 self._handle_exception(error, message, reply)
                 result = None
             if result is not None and hasattr(result, "__await__"):
-                self._waiting = InFlightMessageHandler(result, message, reply, last)
+                self._waiting = InFlightMessageHandler(result, message, reply, last, current)
                 if self.handler is None:
                     self._start_handler_task()
                 break
@@ -180,7 +181,7 @@ class MessageDispatcher:
         end = self._stopwatch() + MAX_TURN_SECONDS
         for _ in range(MAX_MESSAGES_PER_TURN):
             assert self._waiting is not None
-            (awaitable, message, reply, begin), self._waiting = self._waiting, None
+            (awaitable, message, reply, begin, _cause), self._waiting = self._waiting, None
             try:
                 self._send_reply(reply, await awaitable)
             except BaseException as error:
@@ -197,6 +198,10 @@ class MessageDispatcher:
         self.handler = None
         # The task ran out of time before awaiting the next async handler. Continue in a new task.
         if self._waiting is not None:
+            # These variables were set in the context of the task that has ended.
+            CURRENT.set(self._waiting.cause)
+            if self._waiting.reply not in (None, OVERFLOW_MARKER):
+                HANDLING.set(self._waiting.reply)
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)

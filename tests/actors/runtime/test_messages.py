@@ -507,6 +507,20 @@ async def test_a_message_carries_the_cause_that_led_to_it(system, kind):
     assert seen == [(1, "apply[c1]"), (2, "apply[c1]"), (3, "scale[c2]"), (4, "None")]
 
 
+async def test_an_async_handler_keeps_its_cause_and_its_reply_after_the_end_of_a_time_slice(system):
+    class Deferring(Actor):
+        async def receive(self, message):
+            asyncio.get_running_loop().call_soon(self.context.defer().answer, CURRENT.get())
+
+    async def ask(cause):
+        with because(cause):
+            return await ref.ask("cause", timeout=60)
+
+    ref = system.spawn(Deferring, name="actor")
+    causes = [system.causes.create_root_cause("ask") for _ in range(MAX_MESSAGES_PER_TURN + 1)]
+    assert await asyncio.gather(*map(ask, causes)) == causes
+
+
 async def test_a_chain_of_actors_and_tasks_can_be_read_from_its_end(system, caplog):
     class Worker(Actor):
         async def on_start(self):
