@@ -288,3 +288,18 @@ async def test_a_cluster_in_virtual_time_refuses_what_is_outside_of_it(tmp_path:
         Cluster(clock=clock, data_dir=tmp_path, listen=("127.0.0.1", 0))
     with pytest.raises(ValueError, match=r"leave out store and runtime$"):
         Cluster(clock=clock, store="etcd://127.0.0.1:1", runtime="process")
+
+
+async def test_a_cluster_with_leader_election_stops_on_a_loop_that_lags(monkeypatch):
+    def lag():
+        nonlocal offset, pending
+        offset += 0.5
+        pending = loop.call_soon(lag)
+
+    loop, offset, pending = asyncio.get_running_loop(), 0, None
+    before = asyncio.all_tasks()
+    monkeypatch.setattr(loop, "time", lambda: time.monotonic() + offset)
+    async with Cluster(leader_election=True):
+        lag()
+    pending.cancel()
+    assert asyncio.all_tasks() == before

@@ -35,6 +35,8 @@ from kube.base.logging import USER, get_logger
 
 C = TypeVar("C")
 
+_CLEANUP_ITERATIONS: Final = 100
+"""On a lagging loop, the time runs out during a cleanup of many short steps, such as releasing a Lease."""
 CANCEL_GRACE_SECONDS: Final = 0.25
 """Seconds that a cancelled task gets to finish before it is reported as left running. This is also the
 minimum timeout for each step of an actor's shutdown.
@@ -237,7 +239,8 @@ class ActorCell:
         for timer in self.timers:
             timer.cancel()
         try:
-            async with loop_lag_tolerant_timeout(self._compute_stop_timeout(deadline) + CANCEL_GRACE_SECONDS):
+            seconds = self._compute_stop_timeout(deadline) + CANCEL_GRACE_SECONDS
+            async with loop_lag_tolerant_timeout(seconds, extra_iterations=_CLEANUP_ITERATIONS):
                 await self.tasks.aclose()
         except TimeoutError:
             self.system.left_over.append(self.path)

@@ -153,12 +153,13 @@ async def wait_for_task(task: "asyncio.Future[Any]", seconds: float | None = Non
 
 
 @asynccontextmanager
-async def loop_lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
+async def loop_lag_tolerant_timeout(seconds: float, *, extra_iterations: int = 0) -> AsyncIterator[None]:
     """Like `asyncio.timeout`, but it expires only after several event loop iterations have passed as well. On
     a lagging loop, a plain timeout could expire before the block has had a chance to run.
+    ``extra_iterations`` follow after that, without a pause.
     """
     async with asyncio.timeout(None) as limit:
-        timer = _LoopLagTolerantTimer(seconds, lambda: limit.reschedule(0))
+        timer = _LoopLagTolerantTimer(seconds, lambda: limit.reschedule(0), extra_iterations)
         try:
             yield
         finally:
@@ -170,19 +171,20 @@ class _LoopLagTolerantTimer:
     therefore cannot cause a timeout.
     """
 
-    __slots__ = ("_call", "_left", "_step", "_timer")
+    __slots__ = ("_call", "_extra", "_left", "_step", "_timer")
 
-    def __init__(self, seconds: float, call: Callable[[], object]) -> None:
-        self._call = call
+    def __init__(self, seconds: float, call: Callable[[], object], extra_iterations: int = 0) -> None:
+        self._call, self._extra = call, extra_iterations
         self._left, self._step = _MIN_TIMEOUT_ITERATIONS, seconds / _MIN_TIMEOUT_ITERATIONS
         self._schedule_next_tick()
 
     def _schedule_next_tick(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(self._step, self._on_countdown_tick)
+        delay = self._step if self._left > 0 else 0
+        self._timer = asyncio.get_running_loop().call_later(delay, self._on_countdown_tick)
 
     def _on_countdown_tick(self) -> None:
         self._left -= 1
-        if self._left:
+        if self._left + self._extra:
             self._schedule_next_tick()
         else:
             self._call()
