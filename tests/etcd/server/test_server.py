@@ -316,10 +316,8 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     waiting = sum(stream.queued for stream in connection.streams.values())
     assert 0 < waiting + protocol._transport.get_write_buffer_size() < 30_000_000
     assert (await serving.store.range(b"k")).count == 1
-    got = 0
-    async with asyncio.timeout(10):
-        while got < 100_000_000:  # when the client reads, it gets the data
-            got += len(await reader.read(1_000_000))
+    for _ in range(100):  # when the client reads, it gets the data
+        await reader.readexactly(1_000_000)
     writer.transport.abort()
 
 
