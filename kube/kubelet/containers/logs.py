@@ -50,13 +50,24 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
 def _first_line_number(log: ContainerLog, lines: range, options: PodLogOptions, now: float) -> int:
     """Returns the number of the first line to read."""
     if options.tail_lines is not None:
-        lines = lines[max(0, len(lines) - options.tail_lines) :]
+        lines = _select_tail(log, lines, options.tail_lines)
     since = 0.0
     if options.since_seconds is not None:
         since = now - options.since_seconds
     elif options.since_time is not None:
         since = to_seconds(options.since_time)
     return lines.start + bisect_left(lines, since, key=lambda number: log.read_line(number).time)
+
+
+def _select_tail(log: ContainerLog, lines: range, count: int) -> range:
+    """Partial lines count, as in the kubelet. But an unbuffered ``print`` writes its newline separately, and
+    a tail of one line would be empty.
+    """
+    start = max(lines.start, lines.stop - count)
+    if start in lines and log.read_line(start).text == b"\n":
+        while start > lines.start and not log.read_line(start - 1).text.endswith(b"\n"):
+            start -= 1
+    return range(start, lines.stop)
 
 
 def _format_timestamp(line: LogLine) -> bytes:

@@ -1,9 +1,12 @@
 """The options of ``kubectl logs``, as upstream's ReadLogs applies them."""
 
+import asyncio
+
 import pytest
 
 from kube.api.types.core_v1 import PodLogOptions
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.cri.log_file import ContainerLogFile
 from kube.cri.streaming import LogLine
 from kube.kubelet.containers.logs import read_log
 
@@ -75,3 +78,14 @@ async def test_a_tail_has_no_more_lines_while_the_container_writes(tail_lines, e
         piece async for piece in read_log(GrowingLog(later=3), PodLogOptions(tail_lines=tail_lines), START)
     ]
     assert b"".join(pieces) == expected
+
+
+@pytest.mark.parametrize(
+    ("records", "expected"),
+    [(["F one", "P t", "P wo", "F "], b"two\n"), (["P one", "F "], b"one\n"), (["F one", "F "], b"\n")],
+)
+async def test_a_tail_includes_the_text_of_a_newline_that_was_written_separately(tmp_path, records, expected):
+    path = tmp_path / "0.log"
+    path.write_bytes("".join(f"2026-01-01T00:00:00Z stdout {each}\n" for each in records).encode())
+    log = ContainerLogFile(path, lambda: False, asyncio.sleep)
+    assert [piece async for piece in read_log(log, PodLogOptions(tail_lines=1), START)] == [expected]
