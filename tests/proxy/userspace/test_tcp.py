@@ -109,9 +109,10 @@ async def test_the_client_of_an_exited_endpoint_gets_an_eof_despite_a_delay(link
 
 async def test_a_stopped_proxy_resets_new_connections_and_may_close_twice(link):
     await link.tasks.aclose()
-    with pytest.raises(OSError):
-        async with connect(link.address) as (reader, _):
-            await reader.read()
+    # A blocking call has connected before the proxy runs, so it is always the read that gets the reset.
+    reader, writer = await asyncio.open_connection(sock=socket.create_connection(link.address))
+    with closing(writer), pytest.raises(OSError):
+        await reader.read()
     link.acceptor.close()
 
 
