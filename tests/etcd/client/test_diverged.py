@@ -5,6 +5,7 @@ A write may then succeed at one member and fail at another, for example when it 
 there.
 """
 
+import asyncio
 from contextlib import AsyncExitStack
 
 import pytest
@@ -57,14 +58,15 @@ async def test_once_all_have_been_asked_it_is_over(first: str) -> None:
         await client.watch(PREFIX, PREFIX[:-1] + b"0", sink=events.append)
 
         ended: StoreReplacedError | None = None
-        for _ in range(2 * len(addresses)):
-            try:
-                await storage.create(KEY, node("refused"))
-            except KeyExistsError:
-                continue
-            except StoreReplacedError as error:
-                ended = error
-        assert ended is not None
+        # A member gets its turn only once the client has connected to it, which can take any number of requests.
+        async with asyncio.timeout(30):
+            while ended is None:
+                try:
+                    await storage.create(KEY, node("refused"))
+                except KeyExistsError:
+                    continue
+                except StoreReplacedError as error:
+                    ended = error
         assert "its revision is" in str(ended)
         assert events[-1].error is ended
         for _ in addresses:
