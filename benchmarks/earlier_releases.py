@@ -65,7 +65,7 @@ RENAMED: dict[str, dict[str, str]] = {}
 """The entries of the releases after the installed one."""
 CURRENT_PACKAGE = "KUBE_BENCH_PACKAGE"
 """The environment variable with the directory of the `kube` package that started the comparison."""
-MEASURING_CODE = {"kube.bench": "", "kube.api.readiness": "api"}
+MEASURING_CODE = {"kube.bench": "", "kube.api.readiness": "api", "kube.base.durations": "base"}
 """Both sides import these modules from that package, so that they are measured alike. Values are directories."""
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.earlier_releases import RENAMED_IN_0_4, RENAMED_IN_0_5
+from benchmarks.earlier_releases import CURRENT_PACKAGE, RENAMED_IN_0_4, RENAMED_IN_0_5
 from tests.e2e.harness import REPOSITORY
 
 MOVED = {"kube.client.objects.sources": "kube.sdk.sources"}
@@ -52,3 +52,13 @@ print(ControllerActor.__name__, StallTolerantClock.__name__, StoreFrontend().all
 """
     done = subprocess.run([sys.executable, "-S", "-c", program], capture_output=True, text=True, check=False)
     assert done.stdout == f"Controller {clock} 3\n", done.stderr
+
+
+def test_the_worker_needs_no_module_that_an_earlier_release_may_lack(tmp_path, monkeypatch):
+    (tmp_path / "kube/base").mkdir(parents=True)
+    for name in ("__init__", "base/__init__", "base/clock"):
+        (tmp_path / f"kube/{name}.py").touch()
+    monkeypatch.setenv(CURRENT_PACKAGE, str(REPOSITORY / "kube"))
+    program = f"import sys; sys.path[:0] = {[str(tmp_path), str(REPOSITORY)]!r}; import benchmarks.worker"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
