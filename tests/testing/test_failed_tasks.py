@@ -254,3 +254,9 @@ def test_a_library_coroutine_that_the_test_has_started_fails_it():
 def test_a_containers_failed_task_is_logged_with_its_name(caplog):
     simulate(lambda: Container(start_failing_tasks))
     assert "container web" in caplog.text
+
+
+def test_a_silenced_warning_of_a_library_is_no_failure(caplog):
+    caplog.set_level(logging.ERROR, "library")
+    run_library("try: call()\nexcept KeyError: log.warning('failed')")
+    assert not caplog.records

@@ -76,6 +76,13 @@ async def test_thread():
     thread.start()
     thread.join()
 
+@pytest.mark.kube_simulation(
+    manifests="{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [{name: web, image: web}]}}",
+    programs={"web": "typo:app"},
+)
+async def test_application():
+    await asyncio.sleep(5)
+
 @pytest.mark.kube_simulation(seeds=[3, 5], nodes=2)
 class TestSettings:
     async def test_arrive(self, kube_cluster, kube_seed):
@@ -199,7 +206,8 @@ def test_mistakes_fail_with_their_cause_with_and_without_pytest_asyncio(tmp_path
         "the clock can't wait for a thread",
         "define it with async def",
         "seeds must be a count of 1 or more",
-        "2 failed, 2 passed",
+        "the rule for web can't run",
+        "3 failed, 2 passed",
     ):
         assert expected in output
     assert "skip or xfail in the test itself" not in output

@@ -293,7 +293,7 @@ async def test_beside_a_second_cluster_only_pods_resolve_names(kube_cluster):
     async with Cluster(clock=LoopClock(time.time()), nodes=0, programs={"lines": serve_lines}):
         start = now()
         await start_in("web", asyncio.get_running_loop().getaddrinfo("web.default", 80))
-        assert now() - start < 0.002
+        assert now() == start
         with pytest.raises(socket.gaierror, match="several clusters"):
             await call("web")
 
