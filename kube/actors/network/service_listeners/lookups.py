@@ -85,8 +85,8 @@ class Resolver:
         if pod is not None and not self._view.routes.look_up(name, namespace):
             return True
         qualified = self._qualify(name, namespace)
-        if qualified is None:  # it may become POD.SERVICE or SERVICE.NAMESPACE
-            return name.count(".") not in (1, 2)
+        if qualified is None:  # it may become a Service's IP, POD.SERVICE or SERVICE.NAMESPACE
+            return parse_ip(name) is None and name.count(".") not in (1, 2)
         if (qualified, port) == API_SERVICE or self._view.routes.find_external_name(qualified):
             return True
         return bool(self._view.routes.find_route(qualified, port).endpoints)

@@ -129,6 +129,7 @@ class LoopbackServiceNetwork(PodNetwork):
 
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
         self.ensure_watching()
+        self._view.expect_service(pod.namespace, service.metadata.name)
         key = ListenerKey(f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}", port, pod.uid)
         if key not in self._listeners.by_key and len(self._listeners.by_key) >= SHARING_THRESHOLD:
             key = key._replace(owner=None)
@@ -165,6 +166,7 @@ class LoopbackServiceNetwork(PodNetwork):
     async def open_peer_directory(self, pod: ProgramPod) -> PeerDirectory:
         self.ensure_watching()
         await self._view.wait_until_synced()
+        await self._view.wait_for_expected_services()
         return self._peers.open_directory(pod)
 
     async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:

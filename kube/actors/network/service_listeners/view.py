@@ -72,6 +72,7 @@ class ClusterView:
         """The pods with programs, by UID. A fault must find their labels even if the watch lags."""
         self._current = _Objects()
         self._newest = self._current
+        self._expected_services: set[tuple[str, str]] = set()
 
     @property
     def is_synced(self) -> bool:
@@ -102,11 +103,23 @@ class ClusterView:
                 self.changes.notify()
             return
         self._newest.handlers[kind](old, new)
+        if isinstance(new, Service):
+            self._expected_services.discard((new.metadata.namespace, new.metadata.name))
         if kind not in (Pod, Node):
             self.changes.notify()
 
     async def wait_until_synced(self) -> None:
         await self.changes.wait_until(lambda: self.is_synced)
+
+    def expect_service(self, namespace: str, name: str) -> None:
+        """Records a Service that a kubelet has listed, which the watch may not have delivered yet."""
+        if (namespace, name) not in self.routes.index.services:
+            self._expected_services.add((namespace, name))
+
+    async def wait_for_expected_services(self) -> None:
+        expected = frozenset(self._expected_services)
+        await self.changes.wait_for_propagation(lambda: expected.isdisjoint(self._expected_services))
+        self._expected_services -= expected
 
     def find_service_port(self, name: str, port: int) -> tuple[Service | None, int]:
         """Returns the Service behind a listener's name, and translates a node port to the Service's port."""
