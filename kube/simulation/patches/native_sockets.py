@@ -24,7 +24,7 @@ class NativeSockets:
         self.tunnel_ports: set[int] = set()
         self._findings = findings
         self._list_relays = list_relays
-        self._known_ports = {0} | {_get_ports(int(each.name))[0] for each in Path("/dev/fd").glob("*")}
+        self._known_ports = {0} | {get_ports(int(each.name))[0] for each in Path("/dev/fd").glob("*")}
         self._probe = self._lowest_free = os.open(os.devnull, os.O_RDONLY)
         cleanup.callback(os.close, self._probe)
 
@@ -42,14 +42,14 @@ class NativeSockets:
                 self._inspect(descriptor)
 
     def _inspect(self, descriptor: int) -> None:
-        ports = local, remote = _get_ports(descriptor)
+        ports = local, remote = get_ports(descriptor)
         if local in self._known_ports or self.tunnel_ports.intersection(ports):
             return
         self._known_ports.add(local)
         # Searching Python's objects is slow, and another thread may close its socket meanwhile.
         if (
             not (descriptor in self._list_relays() or _has_python_object(descriptor))
-            and _get_ports(descriptor)[0] == local
+            and get_ports(descriptor)[0] == local
         ):
             self.is_watching = False
             self._findings.warn(
@@ -59,12 +59,14 @@ class NativeSockets:
             )
 
 
-def _get_ports(descriptor: int) -> tuple[int, int]:
+def get_ports(descriptor: int) -> tuple[int, int]:
     """Returns the local and the remote port. A missing port is 0."""
     local = remote = 0
     with suppress(OSError):
-        # With a default timeout, Python makes each socket that it wraps non-blocking.
-        must_restore = socket.getdefaulttimeout() is not None and os.get_blocking(descriptor)
+        # With a default timeout, Python makes each socket that it wraps non-blocking. Windows can't read the mode.
+        must_restore = (
+            os.name != "nt" and socket.getdefaulttimeout() is not None and os.get_blocking(descriptor)
+        )
         sock = socket.SocketType(fileno=descriptor)
         try:
             if must_restore:

@@ -2,11 +2,10 @@
 
 import select
 import selectors
-import socket
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Any, Final
 
+from kube.simulation.patches.native_sockets import get_ports
 from kube.simulation.scope import SCOPE
 
 _READ: Final = selectors.EVENT_READ
@@ -21,14 +20,9 @@ def _get_descriptor(file: Any) -> int:
 
 
 def _leads_to_tunnel(descriptor: int) -> bool:
-    if ports := [(each.port,) for each in SCOPE.loop.tunnels]:
-        with suppress(OSError):
-            sock = socket.SocketType(fileno=descriptor)
-            try:
-                return sock.getpeername()[1:] in ports
-            finally:
-                sock.detach()
-    return False
+    if not SCOPE.loop.tunnels:
+        return False
+    return get_ports(descriptor)[1] in [each.port for each in SCOPE.loop.tunnels]
 
 
 def _wait(wanted: Mapping[int, int], timeout: float | None) -> dict[int, int] | None:
