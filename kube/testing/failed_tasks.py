@@ -12,7 +12,7 @@ from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.network.hosts import Process, find_process
-from kube.simulation.scope import SCOPE, is_user_code
+from kube.simulation.scope import is_user_code
 
 _RETRIEVAL_SECONDS: Final = 0.01
 """A task that awaits another one gets its exception within this time."""
@@ -96,7 +96,7 @@ class FailedTasks:
         if process := CURRENT_PROCESS.get():
             if _is_dropped_by_library(error):
                 process.record_exception(error)
-        elif SCOPE.thread or asyncio.current_task(self._loop) is not self._test_task:
+        elif asyncio.current_task(self._loop) is not self._test_task:
             self._logged.append(error)
 
     def collect(self) -> list[BaseException]:

@@ -147,10 +147,12 @@ def pytest_runtest_makereport(
         return result
     # Further attributes of a report reach the main process of pytest-xdist.
     vars(result)["kube_notes"] = item.stash.get(_NOTES_STASH_KEY, [])
-    if result.failed and call.excinfo is not None:
+    if not result.failed:
+        return result
+    if call.excinfo is not None:
         vars(result)["kube_seed"] = _get_seed(item)
         vars(result)["kube_failure"] = identify_failure(item.nodeid, _get_seed(item), call.excinfo.value)
-    if result.failed and item.stash.get(_TIMELINE_STASH_KEY, ""):
+    if item.stash.get(_TIMELINE_STASH_KEY, ""):
         seed = _get_seed(item)
         join = subprocess.list2cmdline if sys.platform == "win32" else shlex.join
         name = item.nodeid.partition("::")[2]

@@ -64,7 +64,7 @@ class ClusterObjects:
 
     def explain_denial(self, source: Host, target: Host, port: int) -> str:
         """Returns why NetworkPolicies deny a TCP connection, or "" if they allow it."""
-        if source is target or not self._policies:
+        if source is target:
             return ""
         client, server = self._to_peer(source), self._to_peer(target)
         if names := self._find_denying_policies("egress", client, server, "TCP", port):
@@ -74,8 +74,6 @@ class ClusterObjects:
         return ""
 
     def explain_dns_denial(self, source: Host) -> str:
-        if not self._policies:
-            return ""
         server = Peer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
         names = self._find_denying_policies("egress", self._to_peer(source), server, "UDP", 53)
         return names and f"NetworkPolicy {names} denies the egress to cluster DNS: allow UDP port 53"
@@ -142,7 +140,7 @@ class ClusterObjects:
             return
         self.pods[new.metadata.uid] = new
         self._images.update(each.image for each in (*new.spec.init_containers, *new.spec.containers))
-        if new.status.pod_ip and not new.spec.host_network:
+        if not new.spec.host_network:
             self.pod_ips[new.status.pod_ip] = new.metadata.name, new.spec.node_name
         if old is not None and _describe_state(old) != _describe_state(new):
             self._timeline.record(

@@ -99,7 +99,7 @@ class VirtualPodNetwork(PodNetwork):
                 f"the host image {rule.image}", f"leave out hostImage, or {REAL_TIME_ADVICE}"
             )
             raise RuntimeServiceError(str(error))
-        if rule.app and not Path(rule.directory).is_dir():
+        if not Path(rule.directory).is_dir():
             self._stack.findings.fail(_build_rule_error(rule, f"there is no directory {rule.directory}"))
         if rule.venv:
             self._stack.findings.warn(

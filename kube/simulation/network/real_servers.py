@@ -186,7 +186,7 @@ class RealServers:
                 if ready or seconds <= 0:
                     break
             limit = min(relay.get_time_limit() for relay in self.relays)
-            if ready and limit < math.inf:
+            if limit < math.inf:
                 set_time(min(limit, target))
             for relay in filter(ready.__contains__, self.relays):
                 relay.transfer(is_server_ready=True)

@@ -23,6 +23,8 @@ _FIRST_RETRANSMISSION_SECONDS: Final = 0.2
 _MAX_RETRANSMISSION_SECONDS: Final = 120.0
 _MAX_RETRANSMISSIONS: Final = 15
 """Linux's ``tcp_retries2``, which amounts to 924.6 seconds."""
+_PEEK: Final = int(socket.MSG_PEEK)
+"""Operations on the enum would be slow."""
 
 
 class PacketLostError(Exception):
@@ -194,7 +196,7 @@ class ConnectedSocket(MemorySocket):
     def recv(self, size: int, flags: int = 0) -> bytes:
         if self._received:
             data = b"".join(self._received)
-            if flags and flags & socket.MSG_PEEK:
+            if flags & _PEEK:
                 return data[:size]
             self._received.clear()
             if len(data) > size:
