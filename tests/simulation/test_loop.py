@@ -1,8 +1,10 @@
 """The loop's virtual time, and its refusal to reach the outside world."""
 
 import asyncio
+import math
 import signal
 import threading
+from contextlib import closing
 
 import pytest
 
@@ -173,3 +175,18 @@ def test_ctrl_c_cancels_a_run_inside_a_running_loop(is_handled: bool) -> None:
     finally:
         signal.signal(signal.SIGINT, original)
     assert steps == ["cancelled", "partial result" if is_handled else "KeyboardInterrupt"]
+
+
+def test_an_infinite_sleep_is_a_pending_timer_and_no_deadlock() -> None:
+    assert loop.run(asyncio.sleep(math.inf, "woke")) == "woke"
+
+
+def test_a_call_of_the_loop_leaves_later_callbacks_for_the_next_call() -> None:
+    steps: list[str] = []
+    with closing(VirtualTimeLoop()) as virtual:
+        done = virtual.create_future()
+        done.set_result(None)
+        virtual.call_soon(lambda: virtual.call_soon(steps.append, "later"))
+        for expected in ([], ["later"]):
+            virtual.run_until_complete(done)
+            assert steps == expected

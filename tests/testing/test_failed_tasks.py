@@ -193,8 +193,13 @@ def run_library(source, name="library"):
 
 @pytest.mark.parametrize(
     ("name", "call", "level"),
-    [("tenacity", "call()", "error"), ("library", "call()", "warning"), ("library", "{}[0]", "error")],
-    ids=["a retry", "a warning", "its own error"],
+    [
+        ("tenacity", "call()", "error"),
+        ("library", "call()", "warning"),
+        ("library", "{}[0]", "error"),
+        ("asyncio", "call()", "error"),
+    ],
+    ids=["a retry", "a warning", "its own error", "the event loop"],
 )
 def test_a_library_may_log_an_exception_that_it_handles(name, call, level, caplog):
     run_library(f"try: {call}\nexcept KeyError: log.{level}('failed', exc_info=True)", name)
@@ -260,3 +265,13 @@ def test_a_silenced_warning_of_a_library_is_no_failure(caplog):
     caplog.set_level(logging.ERROR, "library")
     run_library("try: call()\nexcept KeyError: log.warning('failed')")
     assert not caplog.records
+
+
+def test_the_run_does_not_wait_for_the_tests_jobs_and_timers():
+    async def test():
+        ThreadPoolExecutor().submit(time.sleep, 100)
+        asyncio.get_running_loop().call_later(0.5, steps.append, "fired")
+
+    steps = []
+    simulate(test)
+    assert steps == []

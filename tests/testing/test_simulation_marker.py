@@ -242,3 +242,44 @@ def test_skips_and_expected_failures_work_and_get_no_timeline(tmp_path):
     assert "1 failed, 1 skipped, 1 xfailed" in output
     assert "Timeline of seed" not in output
     assert "Last lines" not in output
+
+
+OTHER_PLUGIN = """
+import pytest
+from _pytest.runner import runtestprotocol
+
+def pytest_itemcollected(item):
+    if not isinstance(item, pytest.Function):
+        item.add_marker("kube_simulation")
+
+def pytest_runtestloop(session):
+    for item in session.items:
+        runtestprotocol(item)
+    return True
+"""
+
+MIXED = """
+'>>> pass'
+import pytest
+
+@pytest.fixture
+def broken():
+    yield
+    raise OSError
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_marked(broken, kube_seed, request):
+    raise OSError(f"listed {request.node.fixturenames.count('kube_seed')} time")
+
+def test_plain():
+    raise OSError
+"""
+
+
+def test_only_the_call_of_a_marked_function_gets_a_timeline_also_if_another_plugin_runs_it(tmp_path):
+    (tmp_path / "conftest.py").write_text(OTHER_PLUGIN)
+    (tmp_path / "test_it.py").write_text(MIXED)
+    output = run_pytest(tmp_path, "--doctest-modules")
+    assert re.search(r"2 failed, 1 passed.* 1 error", output)
+    assert "listed 1 time" in output
+    assert output.count("Timeline of seed") == 1

@@ -2,7 +2,8 @@
 
 import asyncio
 import socket
-from contextlib import closing
+from contextlib import closing, suppress
+from functools import partial
 
 import pytest
 
@@ -10,8 +11,10 @@ from kube.cri.programs.log import HostProgramContainerLog
 from kube.simulation import run
 from kube.simulation.loop import DeadlockError, UnsupportedIOError, VirtualTimeLoop
 from kube.simulation.network import options
+from kube.simulation.network.stack import Router
 from tests.logs import list_problems
 from tests.simulation.network.pods import get_timeline
+from tests.simulation.network.test_tcp import Link
 from tests.simulation.patches.runs import Container
 
 
@@ -200,3 +203,56 @@ def test_the_timeline_does_not_blame_an_exit_on_an_earlier_traceback():
         assert "exit code 1: no database" in get_timeline()
 
     call_loop(main)
+
+
+def test_a_nested_call_of_the_loop_only_raises_after_a_container_has_ended(recwarn):
+    async def main(loop):
+        await Container(lambda: asyncio.sleep(0))
+        with pytest.raises(RuntimeError, match="already running"):
+            loop.run_until_complete(loop.create_future())
+
+    call_loop(main)
+    assert not recwarn
+
+
+@pytest.mark.parametrize(("cancellations", "is_aborted"), [(5, False), (6, True)])
+def test_a_killed_containers_task_is_aborted_only_if_it_outlasts_five_cancellations(
+    cancellations, is_aborted, caplog
+):
+    async def resist():
+        for _ in range(cancellations):
+            with suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+
+    async def main(_):
+        container = Container(resist)
+        await asyncio.sleep(1)
+        container.kill()
+
+    call_loop(main)
+    assert ("is aborted" in caplog.text) == is_aborted
+
+
+def test_a_writer_for_a_closed_socket_is_never_called():
+    async def main(loop):
+        sock, calls = Link().client, []
+        sock.close()
+        loop._add_writer(sock.fileno(), calls.append, "called")  # as writelines may since Python 3.12
+        await asyncio.sleep(1)
+        assert calls == []
+
+    call_loop(main)
+
+
+def test_without_a_delay_a_routed_connection_takes_as_few_iterations_as_a_local_one():
+    class Hairpin(Router):
+        def find_host(self, source, _):
+            return source
+
+    async def connect(loop, ip):
+        loop.network.clusters.append(Hairpin())
+        await listen_on(loop, "0.0.0.0")
+        await loop.network.connect((ip, 80))
+        return loop.turns
+
+    assert call_loop(partial(connect, ip="192.0.2.1")) == call_loop(partial(connect, ip="127.0.0.1"))

@@ -202,3 +202,17 @@ async def test_a_delivery_resets_the_back_off_of_retransmissions(kube_cluster):
         await streams[0].readline()
         assert now() - start < 1.5
     streams[1].close()
+
+
+@simulation
+async def test_late_data_is_blamed_on_the_exit_of_its_pod_and_not_on_a_later_failure_of_the_node(
+    kube_cluster,
+):
+    _, writer = await asyncio.open_connection(await add_pod(kube_cluster, "web"), 8080)
+    await kube_cluster.client.delete("pod/web")
+    await asyncio.sleep(5)
+    await kube_cluster.kill_node("node-0")
+    writer.write(b"\n")
+    await asyncio.sleep(1)
+    assert "data arrived after container main of web had exited" in get_timeline()
+    writer.close()

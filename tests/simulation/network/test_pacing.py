@@ -4,15 +4,28 @@ import asyncio
 import select
 import selectors
 import socket
+from contextvars import copy_context
 from types import SimpleNamespace
 
 import pytest
 
 from kube.simulation import run
-from kube.simulation.network import real_servers
+from kube.simulation.network import real_servers, server_clock
+from kube.simulation.network.findings import Findings
+from kube.simulation.network.tcp import WINDOW_BYTES
+from tests.simulation.network.pods import now
 from tests.simulation.network.test_tcp import Link, read
 
 ADDRESS = ("127.0.0.1", 1)
+
+
+async def measure_wait(watcher):
+    """Returns the virtual seconds until a socket is ready."""
+    start, ready = now(), asyncio.Event()
+    watcher.callback = copy_context(), ready.set, ()
+    await ready.wait()
+    watcher.callback = None
+    return round(now() - start, 1)
 
 
 @pytest.fixture
@@ -28,23 +41,29 @@ def play(monkeypatch):
 
     async def main(script):
         servers, results = asyncio.get_running_loop().network.real_servers, []
+        actions = {
+            "fill": lambda: link.server.send(bytes(link.server.window)),
+            "empty": lambda: link.client.recv(WINDOW_BYTES),
+            "receive": lambda: server.recv(WINDOW_BYTES),
+            "pause": lambda: setattr(clock, "now", clock.now + 3),
+            "fin": lambda: link.client.shutdown(socket.SHUT_WR),
+            "read": lambda: results.append(read(link.client)),
+            "count": lambda: results.append(len(servers.relays)),
+        }
         for step in ["connect", *script]:
             if step == "connect":
                 link, (real, server) = Link(), socket.socketpair()
                 sockets.extend([real, server])
                 real.setblocking(False)
+                real.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
                 servers.add_relay(ADDRESS, real, link.server)
             elif step in ("reply", "eof"):
                 server.send(b"x") if step == "reply" else server.shutdown(socket.SHUT_WR)
                 select.select([real], [], [])
-            elif step == "fill":
-                link.server.send(bytes(link.server.window))
-            elif step == "fin":
-                link.client.shutdown(socket.SHUT_WR)
-            elif step == "read":
-                results.append(read(link.client))
-            elif step == "count":
-                results.append(len(servers.relays))
+            elif step in ("reader", "writer"):
+                results.append(await measure_wait(getattr(link.client, step)))
+            elif isinstance(step, str):
+                actions[step]()
             elif isinstance(step, list):
                 link.client.send(*step)
             else:
@@ -77,6 +96,15 @@ SCRIPTS = {
         [5, 0, 0],
     ),
     "a finished client still gets its reply": (["fin", 1, "reply", 5, "read"], [5, 0.4, b"x"]),
+    "a late reply is late beside an idle connection": (
+        [100, "connect", REQUEST, 0.01, "pause", "reply", "reader"],
+        [5, 5, 3],
+    ),
+    "a late reply is late for a finished client": (
+        [REQUEST, 0.01, "fin", 0.001, "pause", "reply", "reader"],
+        [5, 0, 3],
+    ),
+    "a long request continues immediately": ([[bytes(WINDOW_BYTES)], "writer"], [0]),
     "the relay ends with both sides": (["eof", "fin", 1, "count"], [0, 0]),
 }
 
@@ -85,3 +113,32 @@ SCRIPTS = {
 def test_the_wait_for_an_idle_server(play, name):
     script, expected = SCRIPTS[name]
     assert play(script) == expected
+
+
+def test_a_client_with_a_full_window_gets_no_eof_during_a_long_request(play):
+    assert play(["fill", [bytes(WINDOW_BYTES)], 1, "receive", 1, "empty", "read"])[-1] is None
+
+
+def test_the_processes_of_a_server_are_searched_only_for_its_first_connection(monkeypatch):
+    async def main(address):
+        servers = asyncio.get_running_loop().network.real_servers
+        for _ in range(2):
+            servers.add_relay(address, servers.connect(address), Link().server)
+        assert searched == [address[1]]
+
+    searched = []
+    monkeypatch.setattr(server_clock, "find_listening_processes", lambda port: searched.append(port) or [])
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        run(main(server.getsockname()))
+
+
+def test_the_servers_clock_keeps_its_speed_between_two_samples_of_the_load(monkeypatch):
+    times, loads = iter([1, 1.001, 1.101]), iter([[0], [2]])
+    monkeypatch.setattr(server_clock, "time", SimpleNamespace(perf_counter=times.__next__))
+    monkeypatch.setattr(server_clock, "os", SimpleNamespace(getloadavg=loads.__next__, cpu_count=lambda: 1))
+    monkeypatch.setattr(server_clock, "find_listening_processes", lambda _: [])
+    clock = server_clock.ServerClock(Findings())
+    clock.watch(ADDRESS)
+    for expected in (0.1, 0.101, 0.151):
+        clock.update()
+        assert clock.now == pytest.approx(expected)

@@ -205,8 +205,11 @@ async def test_pods_with_the_host_network_share_the_address_of_their_node(kube_c
     assert [await call(ip, 9100), await call(ip, 5140)] == ["metrics", "logs"]
     with kube_cluster.faults.partition("app=logs"):
         assert [await call(ip, 9100), await call(ip, 5140)] == ["metrics", "timeout"]
+    await add_service(kube_cluster, "logs", ports=[{"port": 80, "targetPort": 5140}])
+    assert await call("logs") == "logs"
     await kube_cluster.client.delete("pod/logs")
     await asyncio.sleep(5)
+    assert f"stops routing Service logs to {ip}" in get_timeline()
     assert await call(ip, 9100) == "metrics"
 
 
@@ -334,3 +337,18 @@ async def test_a_pod_gets_the_address_of_a_service_that_does_not_exist_yet(kube_
 async def test_a_pod_with_only_ipv6_gets_a_warning(kube_cluster):
     await add_pod(kube_cluster, "web")
     assert any("has no IPv6" in each.message for each in (await kube_cluster.client.list("events")).items)
+
+
+async def test_a_service_works_after_it_is_recreated_and_beside_a_pod_with_the_label_of_its_slices(
+    kube_cluster, caplog
+):
+    await add_pod(kube_cluster, "web")
+    await kube_cluster.client.patch(
+        "pod/web", {"metadata": {"labels": {"kubernetes.io/service-name": "web"}}}
+    )
+    for _ in range(2):
+        await add_service(kube_cluster, "web")
+        assert await start_in("web", call("web.default")) == "web"
+        await kube_cluster.client.delete("service/web")
+        await asyncio.sleep(2)
+    assert not list_problems(each for each in caplog.records if each.levelno >= logging.ERROR)

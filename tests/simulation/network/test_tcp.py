@@ -120,7 +120,7 @@ def read(end):
         ("cut client.send client.send 900", None, [LOST]),
         ("cut client.fin heal 5 cut client.fin 1000", None, []),
         (
-            "client.keepalive cut 36 client.nodelay 8",
+            "client.keepalive cut 34 heal client.nodelay cut 8",
             errno.ETIMEDOUT,
             ["timed out, because 3 keepalive probes were lost"],
         ),
@@ -223,3 +223,17 @@ def test_a_reader_is_called_only_while_it_is_registered_and_has_data(meanwhile, 
 
     run(main())
     assert not list_problems(caplog.records)
+
+
+def test_a_reader_is_called_once_per_iteration():
+    async def main():
+        link, seen = Link(), []
+        await link.play("server.send server.send")
+        link.client.reader.callback = copy_context(), lambda: seen.append(link.client.recv(1)), ()
+        for _ in range(2):
+            link.client.reader.schedule()
+        for count in (1, 2):
+            await asyncio.sleep(0)
+            assert seen == [b"x"] * count
+
+    run(main())

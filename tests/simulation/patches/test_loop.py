@@ -3,19 +3,25 @@ import random
 import subprocess
 import sys
 import time
+from contextlib import closing, suppress
 
 import pytest
 
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.simulation.patches.loop import PatchedLoop
 from tests.simulation.patches.runs import simulate, simulation
 
 
-@pytest.mark.parametrize(("gap", "outcomes"), [(0.0002, {False, True}), (0.002, {False})])
-def test_only_a_close_timer_can_overtake_the_work_of_an_earlier_one(gap, outcomes):
+@pytest.mark.parametrize(
+    ("gap", "steps", "outcomes"), [(0.0002, 1, {False, True}), (0.0002, 50, {True}), (0.002, 1, {False})]
+)
+def test_only_a_close_timer_can_overtake_the_work_of_an_earlier_one(gap, steps, outcomes):
     async def test():
         fired = []
         asyncio.get_running_loop().call_later(1 + gap, fired.append, True)
         await asyncio.sleep(1)
-        await asyncio.sleep(0)
+        for _ in range(steps):
+            await asyncio.sleep(0)
         return bool(fired)
 
     assert {simulate(test, seed) for seed in range(10)} == outcomes
@@ -93,3 +99,43 @@ for _ in range(3):
 @pytest.mark.long
 def test_a_frozen_loop_that_outlives_its_thread_does_not_crash_the_interpreter():
     subprocess.run([sys.executable, "-X", "dev", "-c", RUN_IN_THREAD], check=True)
+
+
+@simulation
+async def test_after_a_short_sleep_code_no_longer_counts_as_polling():
+    for iterations, takes_time in ((1100, True), (10, False)):
+        start = time.monotonic()
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+        assert (time.monotonic() > start) == takes_time
+        await asyncio.sleep(0.0005)
+
+
+@simulation
+async def test_a_blocking_wait_that_times_out_cancels_its_coroutine():
+    async def work():
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(10)
+        ends.append(time.monotonic())
+
+    ends = []
+    with pytest.raises(TimeoutError):
+        asyncio.get_running_loop().wait_for(work, 1)
+    await asyncio.sleep(1)
+    assert ends == [1]
+
+
+def test_closing_the_loop_cancels_a_containers_callback_that_was_about_to_continue():
+    def block():
+        CURRENT_PROCESS.set(loop.network.create_process(loop.network.test_host, "web"))
+        try:
+            loop.wait_until(lambda: loop.time() == 1)
+        except asyncio.CancelledError:
+            steps.append("cancelled")
+
+    steps = []
+    with closing(PatchedLoop(0)) as loop:
+        loop.call_soon(block)
+        loop.call_later(1, loop.call_soon, loop.stop)
+        loop.run_forever()
+    assert steps == ["cancelled"]

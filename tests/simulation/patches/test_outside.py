@@ -7,14 +7,16 @@ import ssl
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 
 import pytest
 
 from kube.simulation import run
 from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.network.findings import Findings
+from kube.simulation.patches import native_sockets
 from kube.simulation.patches.install import install_patches
 from kube.simulation.scope import use_real_functions
 from tests.platforms import needs
@@ -234,3 +236,36 @@ def test_a_non_blocking_socket_from_before_the_test_stays_so():
 def test_a_module_may_lack_a_class_whose_constructor_the_table_replaces(monkeypatch):
     monkeypatch.setitem(sys.modules, "pylibmc", ModuleType("pylibmc"))
     assert simulate(lambda: asyncio.sleep(1, "done")) == "done"
+
+
+@needs.socket_descriptors
+@pytest.mark.parametrize(("is_closed_meanwhile", "warnings"), [(False, 1), (True, 0)])
+def test_only_the_first_native_socket_that_outlasts_the_search_gets_a_warning(
+    is_closed_meanwhile, warnings, monkeypatch
+):
+    def list_objects():
+        if is_closed_meanwhile:
+            sock.close()
+        return []
+
+    monkeypatch.setattr(native_sockets, "gc", SimpleNamespace(get_objects=list_objects))
+    with ExitStack() as cleanup:
+        watcher = native_sockets.NativeSockets(findings := Findings(), list, cleanup)
+        for _ in range(2):
+            sock = cleanup.enter_context(closing(socket.SocketType()))
+            sock.bind(("127.0.0.1", 0))
+            watcher.check()
+    assert len(findings.warnings) == warnings
+
+
+def test_a_timeout_of_pytest_before_the_loop_runs_is_raised_as_it_is():
+    with install_patches(None), pytest.raises(pytest.fail.Exception, match="Timeout"):
+        exec("fail('Timeout')", {"__name__": "pytest_timeout", "fail": pytest.fail})
+
+
+def test_a_container_has_its_variables_on_a_platform_without_environb(monkeypatch):
+    async def main():
+        return int(os.environ["CODE"])
+
+    monkeypatch.delattr(os, "environb", raising=False)
+    assert simulate(lambda: Container(main, CODE="3")) == 3

@@ -1,7 +1,9 @@
 import asyncio
+import functools
 import importlib
 import sys
 from pathlib import Path
+from types import ModuleType
 
 import aiohttp
 import pytest
@@ -137,3 +139,19 @@ def test_a_library_that_an_application_imports_first_stays_shared(tmp_path, monk
     monkeypatch.syspath_prepend(tmp_path / "site-packages")
     simulate(lambda: Container(main))
     assert sys.modules.pop("shared_library", None)
+
+
+def test_an_application_owns_a_package_that_has_replaced_itself_with_an_object(tmp_path, monkeypatch):
+    (tmp_path / "settings").mkdir()
+    (tmp_path / "settings/__init__.py").touch()
+    monkeypatch.setitem(sys.modules, "settings", object())
+    assert "settings" in PrivateModules(["main"], tmp_path, ()).packages
+
+
+def test_the_end_of_a_run_empties_the_caches_of_fastapi(monkeypatch):
+    module = ModuleType("fastapi.dependencies.models")
+    module.inspect_handler = functools.cache(str)
+    module.inspect_handler(get)
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    simulate(lambda: asyncio.sleep(0))
+    assert module.inspect_handler.cache_info().currsize == 0

@@ -171,6 +171,7 @@ async def test_a_container_that_is_killed_before_its_start_runs_nothing():
     container.kill()
     assert await container == 137
     assert get_timeline().strip() == "0.000s   container web was killed"
+    assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
 async def test_a_killed_container_gets_no_sigterm():
@@ -218,3 +219,31 @@ async def test_a_container_that_creates_the_first_finalizer_does_not_run_those_o
     monkeypatch.setattr(weakref.finalize, "_registered_with_atexit", False)
     await Container(main)
     assert of_host.detach()
+
+
+async def test_an_exit_before_the_start_changes_nothing():
+    container = Container(lambda: asyncio.sleep(1))
+    container.process.exit(3)
+    assert await container == 0
+
+
+async def test_without_a_start_delay_the_first_step_of_a_container_runs_its_code():
+    container = Container(lambda: asyncio.sleep(1))
+    for _ in ("the runtime's task", "the container's task"):
+        await asyncio.sleep(0)
+    assert "began to run its code" in get_timeline()
+    await container
+
+
+async def test_a_blocked_container_keeps_its_callbacks_when_its_signal_handler_blocks_too():
+    async def main():
+        signal.signal(signal.SIGTERM, lambda *_: time.sleep(1))
+        fired = asyncio.Event()
+        asyncio.get_running_loop().call_later(1, fired.set)
+        time.sleep(10)
+        await fired.wait()
+
+    container = Container(main)
+    await asyncio.sleep(2)
+    container.terminate()
+    assert (await container, time.monotonic()) == (0, 10)

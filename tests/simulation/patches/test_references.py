@@ -1,7 +1,11 @@
+import gc
+import itertools
 from functools import partial
 from types import SimpleNamespace
 
-from kube.simulation.patches.references import find_references
+import pytest
+
+from kube.simulation.patches.references import find_references, list_foreign_holders
 
 
 def test_each_kind_of_variable_is_replaced_unless_it_has_changed_meanwhile():
@@ -30,3 +34,23 @@ def test_the_search_calls_no_property_of_a_holder():
     holder.value = targets[0]
     assert len(find_references(targets)) == 1
     assert calls == []
+
+
+@pytest.mark.parametrize(("is_in_tuple", "expected"), [(False, 1), (True, 2)])
+def test_the_heap_is_walked_again_only_for_what_may_be_a_default_argument(is_in_tuple, expected, monkeypatch):
+    def walk(*objects):
+        walks.append(len(objects))
+        return [each for each in gc.get_referrers(*objects) if each is not objects]
+
+    walks, targets = [], [lambda: None]
+    holder = [targets[0], tuple(targets) if is_in_tuple else ()]
+    monkeypatch.setattr("kube.simulation.patches.references.gc", SimpleNamespace(get_referrers=walk))
+    ((_, reference),) = find_references(targets)
+    reference.write("new")
+    assert (holder[0], len(walks)) == ("new", expected)
+
+
+def test_built_in_containers_are_no_foreign_holders():
+    targets = [lambda: None]
+    holder = itertools.repeat(targets[0])
+    assert list_foreign_holders(targets) == [holder]

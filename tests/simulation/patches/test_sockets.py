@@ -7,12 +7,13 @@ import selectors
 import socket
 import threading
 import time
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 
 import aiohttp
 import pytest
 from aiohttp import web
 
+from kube.simulation.scope import use_real_functions
 from tests.platforms import needs
 from tests.simulation.network import pods
 from tests.simulation.patches.runs import simulate, simulation
@@ -238,3 +239,15 @@ async def test_a_selector_forgets_a_socket_that_was_unregistered_during_its_wait
 @needs.socket_descriptors
 def test_a_poll_object_from_a_run_works_afterwards():
     assert simulate(lambda: asyncio.sleep(0, select.poll())).poll(0) == []
+
+
+@simulation
+@pytest.mark.parametrize(("scope", "is_noticed"), [(nullcontext, True), (use_real_functions, False)])
+async def test_a_dropped_socket_is_closed_unless_code_outside_the_run_frees_it(scope, is_noticed):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        client = socket.create_connection(server.getsockname())
+        socket.SocketType.close(client)  # only the real socket, which would give a ResourceWarning
+        with scope():
+            del client
+        with server.accept()[0] as peer:
+            assert bool(select.select([peer], [], [], 1)[0]) == is_noticed

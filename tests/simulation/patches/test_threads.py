@@ -9,12 +9,16 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext, suppress
+from types import SimpleNamespace
 
 import anyio
 import pytest
 
 from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.network.findings import Findings
 from kube.simulation.patches import scheduler
+from kube.simulation.patches.references import find_references
+from kube.simulation.patches.threads import submit_to_anyio
 from kube.simulation.scope import use_real_functions
 from tests.simulation.patches.runs import Container, simulate, simulation
 
@@ -221,12 +225,14 @@ def test_a_killed_container_has_no_effect_while_it_unwinds():
                 await asyncio.open_connection("localhost", 80)
             with suppress(UnsupportedIOError):
                 asyncio.get_running_loop().add_reader()
+            threading.Thread(target=steps.append, args=["thread"]).start()
             steps.append("unwound")
 
     async def test():
         container = Container(main)
         await asyncio.sleep(1)
         container.kill()
+        await asyncio.sleep(1)
 
     steps = []
     simulate(test)
@@ -393,7 +399,7 @@ async def test_sqlite_fails_at_once_where_waiting_would_be_a_deadlock(tmp_path, 
 
 
 @pytest.mark.parametrize("is_in_container", [False, True])
-def test_the_run_ends_although_a_blocked_callback_catches_every_exception(is_in_container):
+def test_the_run_ends_although_a_blocked_callback_catches_every_exception(is_in_container, caplog):
     def block():
         while True:
             try:
@@ -413,6 +419,7 @@ def test_the_run_ends_although_a_blocked_callback_catches_every_exception(is_in_
     caught = set()
     simulate(test if is_in_container else main)
     assert caught == {scheduler.RunEnded if is_in_container else asyncio.CancelledError}
+    assert "Exception in callback" not in caplog.text
 
 
 def test_a_thread_that_has_had_no_turn_by_the_end_of_its_container_never_runs():
@@ -475,3 +482,103 @@ def test_a_lock_from_an_import_is_found_in_each_run():
 def test_idle_workers_end_with_the_run_without_logging_an_error(caplog):
     simulate(lambda: asyncio.to_thread(int))
     assert "Exception in worker" not in caplog.text
+
+
+def test_the_heap_is_searched_only_for_held_locks_that_may_be_in_a_variable(monkeypatch):
+    def search(locks):
+        searches.append(set(map(id, locks)))
+        return find_references(locks)
+
+    async def test():
+        with changeable[0], constant[0]:
+            time.sleep(1)
+        time.sleep(1)
+
+    searches, changeable, constant = [], [threading.Lock()], (threading.Lock(),)
+    monkeypatch.setattr("kube.simulation.patches.locks.find_references", search)
+    for _ in range(2):
+        simulate(test)
+    assert all(searches)
+    assert [sum(id(lock) in each for each in searches) for lock in (*changeable, *constant)] == [2, 1]
+
+
+def test_after_the_run_a_thread_is_not_woken_and_its_waits_replace_no_lock():
+    def block(event):
+        with suppress(asyncio.CancelledError):
+            time.sleep(100)
+        event.set()
+
+    def work(event):
+        with suppress(SystemExit):
+            event.wait()
+            seen.append("woke")
+        with locks[0], suppress(SystemExit):
+            time.sleep(1)
+        seen.append(type(locks[0]))
+
+    async def test():
+        event = threading.Event()
+        asyncio.get_running_loop().call_soon(block, event)
+        threading.Thread(target=work, args=[event]).start()
+        await asyncio.sleep(1)
+
+    seen, locks = [], [threading.Lock()]
+    simulate(test)
+    assert seen == [_thread.LockType]
+
+
+def test_a_thread_whose_turn_was_interrupted_is_not_awaited_again():
+    turns, thread = scheduler.Scheduler(Findings(), int), scheduler.SimulatedThread(threading.Thread(), None)
+    turns.threads[thread.thread] = thread
+    thread.turn_ended = SimpleNamespace(acquire=lambda **_: pytest.fail("Timeout"))
+    with pytest.raises(pytest.fail.Exception):
+        turns.give_turn(thread)
+    with pytest.raises(scheduler.RunEnded):
+        turns.wait_for_turn(thread)
+    turns.unwind(thread)
+
+
+def test_a_loop_without_a_thread_is_not_stuck():
+    findings, thread = Findings(), scheduler.SimulatedThread(threading.Thread(), None)
+    attempts = iter([*[False] * 10, True])
+    thread.turn_began = SimpleNamespace(acquire=lambda **_: next(attempts))
+    scheduler.Scheduler(findings, int).wait_for_turn(thread)
+    assert findings.failure is None
+
+
+@simulation
+async def test_each_container_keeps_one_copy_of_a_global_pool_of_anyio():
+    async def main():
+        for _ in range(2):
+            submit_to_anyio(used.append, pool)
+
+    pool, used = object(), []
+    for _ in range(2):
+        await Container(main)
+    assert pool is not used[0] is used[1] is not used[2] is used[3]
+
+
+@simulation
+async def test_sqlite_runs_no_further_statement_after_a_query():
+    statements = []
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.set_trace_callback(statements.append)
+        database.execute("SELECT 1")
+    assert statements == ["SELECT 1"]
+
+
+@simulation
+async def test_a_sqlite_connection_may_be_freed_while_its_container_is_killed():
+    class Owner(sqlite3.Connection):
+        def close(self):
+            connections.pop().close()
+            super().close()
+
+    async def main():
+        connections.extend(sqlite3.connect(":memory:", factory=each) for each in (Owner, sqlite3.Connection))
+        await asyncio.sleep(10)
+
+    connections, container = [], Container(main)
+    await asyncio.sleep(1)
+    container.kill()
+    assert (await container, len(connections)) == (137, 1)
