@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from typing import Any
 
 if sys.platform == "win32":
@@ -45,11 +46,11 @@ def _watch_parent(lifeline: int, is_stopping: Callable[[], bool]) -> None:
         with suppress(OSError):  # the parent has ended already
             parent = _winapi.OpenProcess(_winapi.SYNCHRONIZE, False, lifeline)
             _winapi.WaitForSingleObject(parent, _winapi.INFINITE)
-        if not is_stopping():
-            signal.raise_signal(signal.SIGTERM)
+        send_signal = signal.raise_signal
     else:
         # Only a signal that the main thread receives interrupts its system calls.
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         os.read(lifeline, 1)
-        if not is_stopping():
-            os.kill(os.getpid(), signal.SIGTERM)
+        send_signal = partial(os.kill, os.getpid())
+    if not is_stopping():
+        send_signal(signal.SIGTERM)

@@ -19,7 +19,8 @@ def _index_aggregated_roles(role: ClusterRole) -> tuple[str, ...]:
 
 
 def _depends_on(aggregated: ClusterRole, other: ClusterRole | None) -> bool:
-    if other is None or aggregated.aggregation_rule is None:
+    assert aggregated.aggregation_rule is not None
+    if other is None:
         return False
     return other.metadata.name == aggregated.metadata.name or any(
         labels.matches_if_selector_is_valid(selector, other.metadata.labels)

@@ -185,7 +185,10 @@ class NamespaceController:
         """Requeues a terminating namespace as soon as one of its pods is deleted, instead of waiting for the
         grace period.
         """
-        if new is None and old is not None and old.metadata.namespace in self._attempts:
+        if new is not None:
+            return ()
+        assert old is not None
+        if old.metadata.namespace in self._attempts:
             return (old.metadata.namespace,)
         return ()
 

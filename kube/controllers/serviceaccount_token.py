@@ -71,7 +71,10 @@ class ServiceAccountTokenController:
         )
 
     def _queue_keys_for_secret_change(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
-        if new is None and old is not None and _index_by_service_account(old):
+        if new is not None:
+            return _own_key(old, new)
+        assert old is not None
+        if _index_by_service_account(old):
             annotations = old.metadata.annotations
             account = annotations[ACCOUNT_NAME], annotations.get(ACCOUNT_UID, "")
             self._deleted_secret_accounts[meta_namespace_key(old)] = account
@@ -80,8 +83,9 @@ class ServiceAccountTokenController:
     def _queue_keys_for_deleted_account(
         self, old: ServiceAccount | None, new: ServiceAccount | None
     ) -> Iterable[str]:
-        if old is None or (new is not None and new.metadata.uid == old.metadata.uid):
+        if new is not None:
             return ()
+        assert old is not None
         return map(meta_namespace_key, self._secrets.by_index(_BY_ACCOUNT, meta_namespace_key(old)))
 
     async def reconcile(self, key: str) -> Result:

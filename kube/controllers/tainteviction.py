@@ -87,8 +87,11 @@ class TaintEvictionController:
 
     async def reconcile(self, key: str) -> Result:
         pod = self._pods.get_by_key(key)
-        node = None if pod is None else self._nodes.get("", pod.spec.node_name)
-        if pod is None or node is None or pod.metadata.deletion_timestamp is not None:
+        if (
+            pod is None
+            or (node := self._nodes.get("", pod.spec.node_name)) is None
+            or pod.metadata.deletion_timestamp is not None
+        ):
             self._scheduled.pop(key, None)
             return Result()
         uid, since = self._scheduled.get(key, ("", 0.0))

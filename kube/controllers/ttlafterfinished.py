@@ -44,8 +44,10 @@ class TTLAfterFinishedController:
 
     async def reconcile(self, key: str) -> Result:
         job = self._jobs.get_by_key(key)
+        if job is None:
+            return Result()
         left = self._seconds_until_expiry(job)
-        if job is None or left is None or left > 0:
+        if left is None or left > 0:
             return Result(left)
         with ignoring_errors(is_not_found):
             # Read the Job again, because its TTL may have been extended since it was cached.
@@ -58,6 +60,6 @@ class TTLAfterFinishedController:
             self._meter.observe("job_deletion_duration_seconds", -left)
         return Result()
 
-    def _seconds_until_expiry(self, job: Job | None) -> float | None:
-        end = None if job is None else get_job_expiry_time(job)
+    def _seconds_until_expiry(self, job: Job) -> float | None:
+        end = get_job_expiry_time(job)
         return None if end is None else end - self._now()

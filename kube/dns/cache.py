@@ -35,8 +35,11 @@ class Cache:
         """Returns the cached response with all TTLs set to the remaining time, or None. The message is not a
         copy, so a later call may modify it.
         """
-        response, expires, _ = self._responses.get(question, (None, now, 0))
-        if response is None or expires <= now:
+        entry = self._responses.get(question)
+        if entry is None:
+            return None
+        response, expires, _ = entry
+        if expires <= now:
             return None
         for rrset in (*response.answer, *response.authority, *response.additional):
             rrset.ttl = int(expires - now)

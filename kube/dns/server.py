@@ -105,10 +105,9 @@ class _UDPServerProtocol(asyncio.DatagramProtocol):
     def __init__(self, respond: QueryHandler, tasks: TaskOwner) -> None:
         self._respond = respond
         self._tasks = tasks
-        self._transport: asyncio.DatagramTransport | None = None
 
     def connection_made(self, transport: Any) -> None:
-        self._transport = transport
+        self._transport: asyncio.DatagramTransport = transport
 
     def datagram_received(self, data: bytes, client: Any) -> None:
         if not self._tasks.closed:
@@ -116,5 +115,5 @@ class _UDPServerProtocol(asyncio.DatagramProtocol):
 
     async def _handle_query(self, query: bytes, client: Any) -> None:
         response = await self._respond(query)
-        if response and self._transport is not None:
+        if response:
             self._transport.sendto(response, client)

@@ -129,7 +129,8 @@ def _index_children(node: SchemaNode, value: Any) -> dict[str, Any] | None:
 
 
 def _find_child(node: SchemaNode, element: str) -> SchemaNode | None:
-    if node.map is not None and element[0] == "f":
+    if element[0] == "f":
+        assert node.map is not None
         return _unless_atomic(node.map.child(element[2:]))
     assert node.list is not None
     return _unless_atomic(node.list.element)

@@ -144,15 +144,13 @@ def _element_sort_key(element: str) -> tuple[Any, ...]:
     """Returns the sort key of a path element. The key is a flat tuple, because many nested tuples would cause
     long garbage collection pauses.
     """
-    if element == SELF_MEMBER_KEY:
-        return (-1,)
     kind, text = element[0], element[2:]
     if kind == "k":
         values = sorted(msgspec.json.decode(text).items())
         return (1, *(part for name, value in values for part in (name, *_value_sort_key(value))))
     if kind in "vi":
         return (_SORT_ORDER_BY_PREFIX[kind], *_value_sort_key(msgspec.json.decode(text)))
-    return (0, text)
+    return (0, text, kind)  # `.` comes before all names, even the empty one
 
 
 def path_sort_key(path: Path) -> list[tuple[Any, ...]]:

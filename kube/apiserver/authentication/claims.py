@@ -80,15 +80,14 @@ class ClaimMapper:
                 _check_required_claim(claims, rule)
             else:
                 _check_expression_rule(rule, CLAIMS, claims, "claim validation expression")
-        if self._user_rules:
-            seen = {
-                "username": user.username,
-                "uid": user.uid,
-                "groups": list(user.groups),
-                "extra": {key: list(values) for key, values in user.extra.items()},
-            }
-            for rule in self._user_rules:
-                _check_expression_rule(rule, USER, seen, "user info validation rule")
+        seen = {
+            "username": user.username,
+            "uid": user.uid,
+            "groups": list(user.groups),
+            "extra": {key: list(values) for key, values in user.extra.items()},
+        }
+        for rule in self._user_rules:
+            _check_expression_rule(rule, USER, seen, "user info validation rule")
 
 
 def _resolve_claim_mapping(claims: Claims, mapped: ClaimOrExpression, what: str) -> Any:

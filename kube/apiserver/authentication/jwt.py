@@ -59,11 +59,8 @@ _header: Final = msgspec.json.Decoder(JwtHeader)
 
 def parse_jwt(text: str) -> ParsedJwt | None:
     """Parses a JWT without verifying it. Returns None if the string is not a JWT."""
-    parts = text.split(".", 3)
-    if len(parts) != 3:
-        return None
     try:
-        header, payload, signature = map(_base64url_decode, parts)
+        header, payload, signature = map(_base64url_decode, text.split(".", 3))
         return ParsedJwt(_header.decode(header), payload, text.rpartition(".")[0].encode(), signature)
     except (ValueError, msgspec.DecodeError):
         return None

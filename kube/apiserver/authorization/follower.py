@@ -65,9 +65,9 @@ class _RbacPolicyWatchSink:
         self._initial: set[tuple[str, str]] | None = set()
 
     def finish_initial_sync(self, kind: str) -> None:
-        found, self._initial = self._initial, None
-        if found is not None:
-            self._policy.remove_objects_not_in(kind, found)
+        assert self._initial is not None
+        self._policy.remove_objects_not_in(kind, self._initial)
+        self._initial = None
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:

@@ -129,12 +129,10 @@ class UnionAuthorizer:
         undecided: tuple[AuthorizationVerdict, ...] = ()
         for authorizer in self.authorizers:
             verdict = authorizer.authorize(attributes)
-            if verdict is NO_OPINION:
-                continue
             if verdict.decision is _ALLOW or verdict.decision is Decision.DENY:
                 return verdict
             undecided += (verdict,)
-        return _merge_verdicts(undecided) if undecided else NO_OPINION
+        return _merge_verdicts(undecided)
 
 
 def _merge_verdicts(undecided: tuple[AuthorizationVerdict, ...]) -> AuthorizationVerdict:

@@ -321,8 +321,6 @@ def _field_selector_requires_value(attributes: Attributes, field: str, value: st
 
 def _required_field_value(attributes: Attributes, field: str) -> str | None:
     """Returns the value that the field selector requires for `field`, or None if it requires no exact value."""
-    if not attributes.field_selector:
-        return None
     try:
         return fields.parse_field_selector(attributes.field_selector).requires_exact_match(field)
     except fields.FieldSelectorError:

@@ -176,7 +176,7 @@ class ManagedFieldsTracker:
         """Returns the entries after an ordinary write, or None if it needs the general algorithm."""
         if self._ignored is None or len(held) >= MAX_UPDATERS:
             return None
-        if len(held) > 1 and len(set(map(_get_entry_identity, held))) < len(held):
+        if len(set(map(_get_entry_identity, held))) < len(held):
             return None  # as in Kubernetes, scaling to the current size leaves two entries of one manager
         try:
             for entry in held:

@@ -362,10 +362,8 @@ class LimitFilters:
         gets 429, because it would otherwise overtake the others. This precedes flow control, so that waiting
         writes occupy no seats.
         """
-        if (
-            BACKPRESSURE.get() is not self._backpressure
-        ):  # the listener was opened outside of the server's actor
-            BACKPRESSURE.set(self._backpressure)
+        # The listener may have been opened outside of the server's actor.
+        BACKPRESSURE.set(self._backpressure)
         info = exchange.info
         if info.verb not in _READ_VERBS and info.is_resource_request:
             arrived = self._clock.monotonic()

@@ -119,8 +119,7 @@ def plan_deletion_step(
     if marked is obj and not keeps:
         return NextDeletionAction("remove", obj, options)
     is_graceful = marked is not obj
-    if finalizers is not meta.finalizers:
-        marked = replace(marked, metadata=replace(marked.metadata, finalizers=finalizers))
+    marked = replace(marked, metadata=replace(marked.metadata, finalizers=finalizers))
     if not is_graceful:
         return NextDeletionAction("mark", strategy.mark_as_deleting(marked, ctx.now), options, keeps=True)
     return NextDeletionAction("mark", marked, options, keeps=keeps or bool(options.grace_period_seconds))

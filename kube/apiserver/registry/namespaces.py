@@ -38,8 +38,6 @@ class NamespaceStrategy(Strategy):
 
     def canonicalize(self, obj: Namespace) -> Namespace:
         meta = obj.metadata
-        if meta.labels.get(NAMESPACE_NAME_LABEL) == meta.name:
-            return obj
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
     def must_keep_even_without_finalizers(self, obj: Namespace) -> bool:

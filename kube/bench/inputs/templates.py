@@ -121,7 +121,7 @@ class Copier:
                     ensure_map(tree, "stringData").setdefault(key, self.rewrite_hosts(text))
 
     def _rewrite_other_references(self, copy: Source) -> None:
-        if copy.kind.endswith("AdmissionPolicyBinding") and (policy := copy.spec.get("policyName")):
+        if policy := copy.spec.get("policyName"):  # the binding of an admission policy
             copy.spec["policyName"] = self._names.get((copy.kind.removesuffix("Binding"), policy), policy)
         # A manifest for `kubectl apply -n NAME` has that name only in references such as these.
         references = [(get_map(each).get("kind", ""), each) for each in copy.tree.get("subjects") or ()]
@@ -172,7 +172,7 @@ class Copier:
             )
             if copy.kind == "NetworkPolicy":
                 selectors.append(ensure_map(copy.tree, "spec", "podSelector"))
-            if copy.kind == "Job" and copy.spec.get("manualSelector"):
+            if copy.spec.get("manualSelector"):  # a Job
                 selectors.append(ensure_map(copy.spec, "selector"))
             for each in selectors:
                 ensure_map(each, "matchLabels")[RUN_LABEL] = RUN

@@ -38,7 +38,9 @@ class Guard:
                 yield f"{source.reference}: {path or 'it'}", harm
         yield from self._check_host_names()
         for step in self._plan.steps:
-            if step.body and (original := self._plan.find_object(step.workload, step.object)):
+            if step.body:
+                original = self._plan.find_object(step.workload, step.object)
+                assert original is not None  # the plan has checked its steps
                 tree = apply_merge_patch(
                     original.tree, step.body | {key: original.tree[key] for key in ("apiVersion", "kind")}
                 )

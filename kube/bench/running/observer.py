@@ -48,7 +48,8 @@ class Tracked:
 
     def settle(self, now: float) -> None:
         operation = self.operation
-        if operation and self.is_ready and self.awaited is not None and self.version >= self.awaited:
+        if self.is_ready and self.awaited is not None and self.version >= self.awaited:
+            assert operation is not None
             self.operation = None
             self.awaited = None
             operation.complete_part(now)
@@ -174,7 +175,7 @@ class Observer:
                     f"the {template.source.kind} {key[1]} was deleted before it became ready"
                 )
             return
-        if operation and event.type == "ADDED" and template.source.is_custom:
+        if operation and template.source.is_custom:
             self.owners.copies[obj.metadata.uid] = str(operation.copy)
         tracked.version = obj.metadata.resource_version
         if operation and operation.verb == "delete":
@@ -197,7 +198,8 @@ class Observer:
     def explain(self) -> NotReadyError:
         """Describes the pods that are stuck, or else one object that is."""
         stuck = self.pods.explain()
-        if stuck and self.pods.by_phase[READY] < len(self.pods.records):
+        if self.pods.by_phase[READY] < len(self.pods.records):
+            assert stuck is not None
             return stuck
         for objects in self.objects.values():
             for (namespace, name), tracked in objects.items():

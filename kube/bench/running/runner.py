@@ -243,7 +243,9 @@ class _StepRun:
                     "PATCH", f"{path}?fieldManager=kube-bench&force=true", body, APPLY_PATCH
                 )
             return self._endpoint.request("POST", path.rpartition("/")[0], body)
-        if verb == "patch" and (patch := self._patch):
+        if verb == "patch":
+            patch = self._patch
+            assert patch is not None
             return self._endpoint.request(
                 "PATCH", path + patch.suffix, self._fill(patch.body, copy), patch.content_type
             )

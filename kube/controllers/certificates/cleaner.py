@@ -24,13 +24,13 @@ def compute_csr_deletion_time(request: CertificateSigningRequest) -> float:
         if condition.last_update_time is not None and condition.type in (APPROVED, DENIED, FAILED):
             waits = condition.type == APPROVED and not request.status.certificate
             times.append(to_seconds(condition.last_update_time) + (DAY if waits else HOUR))
-            if condition.type == APPROVED and request.status.certificate:
+            if condition.type == APPROVED:
                 times.append(_expires_at(request.status.certificate))
     return min(times, default=float("inf"))
 
 
 def _expires_at(certificate: bytes) -> float:
-    """Returns the certificate's expiry time, or infinity if it cannot be parsed."""
+    """Returns the certificate's expiry time, or infinity if it is empty or malformed."""
     try:
         return load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     except ValueError:

@@ -232,8 +232,6 @@ class CronJobController:
         name = f"{cron_job.metadata.name}-{int(due.timestamp()) // 60}"
         if any(reference.name == name for reference in progress.active.values()):
             return False
-        if progress.last_schedule == time_from_unix_seconds(due.timestamp()):
-            return False
         if spec.concurrency_policy == "Forbid" and progress.active:
             text = "Not starting job because prior execution is running and concurrency policy is Forbid"
             self._record_event(cron_job, NORMAL, "JobAlreadyActive", text)

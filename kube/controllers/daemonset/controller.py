@@ -141,9 +141,8 @@ class DaemonSetController:
             await self._environment.client.update_status(replace(daemon_set, status=status))
         if error is not None:
             raise error
-        seconds = daemon_set.spec.min_ready_seconds
-        if seconds > 0 and status.number_ready != status.number_available:
-            wait = shortest_delay(wait, seconds)
+        if status.number_ready != status.number_available:
+            wait = shortest_delay(wait, daemon_set.spec.min_ready_seconds)
         return wait
 
     # Pods

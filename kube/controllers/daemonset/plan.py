@@ -95,7 +95,7 @@ def plan_one_pod_per_node(view: DaemonSetSnapshot) -> DaemonSetPlan:
             _plan_excess_pod_deletions(view, pods, plan)
             if run and _allows_surge(view.daemon_set) and all(map(_is_terminating, pods)):
                 plan.create.append(name)
-        elif pods:
+        else:
             plan.delete.extend(pod for pod in pods if pod.metadata.deletion_timestamp is None)
     for name, pods in view.pods.items():
         if name not in view.nodes:

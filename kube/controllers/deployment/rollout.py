@@ -100,7 +100,7 @@ def _plan_proportional_scaling(deployment: Deployment, sets: list[ReplicaSet]) -
         part = get_replica_set_proportion(deployment, each, to_add, added)
         sizes[each.metadata.name] = spec_replicas(each) + part
         added += part
-    if ordered and to_add:
+    if ordered:
         first = ordered[0].metadata.name
         sizes[first] = max(sizes[first] + to_add - added, 0)
     return [ReplicaSetScaleAction(name, size) for name, size in sizes.items()]
@@ -111,8 +111,6 @@ def plan_new_replica_set_scaling(
 ) -> list[ReplicaSetScaleAction]:
     """Returns the next scaling step for the new ReplicaSet in a rolling update, or an empty list."""
     wanted, current = spec_replicas(deployment), spec_replicas(new)
-    if current == wanted:
-        return []
     size = wanted if current > wanted else new_replica_set_size(deployment, [*old, new], current)
     return [ReplicaSetScaleAction(new.metadata.name, size)] if size != current else []
 
@@ -124,13 +122,9 @@ def plan_old_replica_set_scale_down(
     removed first.
     """
     old = filter_active_replica_sets(old)
-    if not old:
-        return []
     floor = spec_replicas(deployment) - max_unavailable(deployment)
     unavailable_new = spec_replicas(new) - sum_available_after_scaling([new])
     allowed = sum_spec_replicas([*old, new]) - floor - unavailable_new
-    if allowed <= 0:
-        return []
     cleanup = _plan_unhealthy_scale_down(sort_replica_sets_by_age(old), allowed)
     sizes = {each.name: each.replicas for each in cleanup}
     left = [_with_planned_replica_count(each, sizes) for each in sort_replica_sets_by_age(old)]

@@ -29,8 +29,10 @@ def service_keys_of_managed_slices(controller: str, *slices: EndpointSlice | Non
     """Returns the Service keys of the slices that ``controller`` manages."""
     found: dict[str, None] = {}
     for each in slices:
-        labels = {} if each is None else each.metadata.labels
-        if each is not None and labels.get(SERVICE_NAME) and labels.get(MANAGED_BY) == controller:
+        if each is None:
+            continue
+        labels = each.metadata.labels
+        if labels.get(SERVICE_NAME) and labels.get(MANAGED_BY) == controller:
             found[f"{each.metadata.namespace}/{labels[SERVICE_NAME]}"] = None
     return tuple(found)
 

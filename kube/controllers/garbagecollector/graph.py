@@ -299,10 +299,8 @@ class OwnershipGraph:
             return self._remove_node(node)
         attempts = self._mark_owner_absent(node.dependents.values(), identity)
         if node.identity == identity:
-            alternative = self._next_owner_identity_to_try(others, identity)
-            if alternative is not None:
-                node.identity = alternative
-                attempts.append(identity.uid)
+            node.identity = self._next_owner_identity_to_try(others, identity)
+            attempts.append(identity.uid)
         return attempts
 
     def _mark_owner_absent(self, dependents: Iterable[GraphNode], identity: ObjectIdentity) -> list[str]:
@@ -316,12 +314,15 @@ class OwnershipGraph:
 
     def _next_owner_identity_to_try(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
-    ) -> ObjectIdentity | None:
-        """Returns the next kind and name to try for an owner that was not found as ``denied``, or None."""
+    ) -> ObjectIdentity:
+        """Returns the next kind and name to try for an owner that was not found as ``denied``.
+
+        At least one of the dependents must name it differently.
+        """
         # Two dependents may give different kinds or names for the same owner UID.
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)
             for dependent in dependents
             for owner in dependent.references_to(denied.uid)
         } - {denied}
-        return min([claim for claim in claims if claim > denied] or claims, default=None)
+        return min([claim for claim in claims if claim > denied] or claims)

@@ -131,7 +131,7 @@ class NodeLifecycleController:
         return (key,) if is_node_ready(old) == is_node_ready(new) else (MONITOR, key)
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        if new is None or not new.spec.node_name:
+        if new is None:
             return ()
         if old is not None and old.spec.node_name == new.spec.node_name:
             return ()
@@ -162,8 +162,10 @@ class NodeLifecycleController:
 
     async def _sync_bound_pod(self, key: str) -> None:
         pod = self._pods.get_by_key(key)
-        node = None if pod is None else self._nodes.get("", pod.spec.node_name)
-        if pod is None or node is None or node.metadata.name not in self._known:
+        if pod is None:
+            return
+        node = self._nodes.get("", pod.spec.node_name)
+        if node is None or node.metadata.name not in self._known:
             return
         condition = find_condition(node.status.conditions, NODE_READY)
         if condition is not None and condition.status != "True":

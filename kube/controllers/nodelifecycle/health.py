@@ -39,7 +39,7 @@ def update_health(
     saved = health.ready
     if saved is None or ready is None:
         heard = heard or saved is not ready
-    elif saved is not ready:
+    else:
         heard = heard or saved.last_heartbeat_time != ready.last_heartbeat_time
     return NodeHealth(ready, renewed, now) if heard else health
 

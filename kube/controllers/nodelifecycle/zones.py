@@ -131,8 +131,6 @@ def update_zone_states_and_rates(
     now: float,
 ) -> FullDisruptionTransition:
     """Sets each zone's state and eviction rate from the readiness of its nodes."""
-    if not ready:
-        return FullDisruptionTransition()
     states = {name: compute_zone_disruption_state(nodes, rates) for name, nodes in ready.items()}
     all_are = all(state == FULL for state in states.values())
     all_were = all(zones[name].state == FULL for name in states)

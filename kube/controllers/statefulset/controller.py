@@ -105,8 +105,9 @@ class StatefulSetController:
     ) -> Iterable[str]:
         """Returns the keys of the StatefulSets to reconcile after a pod change."""
         found = tuple(observe(old, new))
-        if old is None or new is not None:
+        if new is not None:
             return found
+        assert old is not None
         if failed_before_running(old) and has_condition(old.status.conditions, DISRUPTION_TARGET):
             for key in found:
                 self._evicted.setdefault(key, set()).add(old.metadata.name)
@@ -121,8 +122,9 @@ class StatefulSetController:
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         """Enqueues the StatefulSets that may have to recreate a deleted PVC."""
-        if old is None or new is not None:
+        if new is not None:
             return ()
+        assert old is not None
         name = old.metadata.name
         sets = self._sets.objects_in_namespace(old.metadata.namespace)
         # The name is TEMPLATE-SET-ORDINAL, and the first two parts may contain dashes.
@@ -173,7 +175,11 @@ class StatefulSetController:
             Pod,
             is_member=lambda pod: get_ordinal(stateful_set, pod) is not None,
         )
-        numbered = {number: pod for pod in pods if (number := get_ordinal(stateful_set, pod)) is not None}
+        numbered: dict[int, Pod] = {}
+        for pod in pods:
+            ordinal = get_ordinal(stateful_set, pod)
+            assert ordinal is not None
+            numbered[ordinal] = pod
         view = StatefulSetSnapshot(
             stateful_set, numbered, current.metadata.name, update.metadata.name, self._environment.now()
         )

@@ -141,7 +141,7 @@ class LocalPathProvisioner:
                 await self._sync_pvc(claim)
         else:
             volume = self._volumes.get("", key)
-            if volume is not None and _queue_keys_for_released_volume(None, volume):
+            if volume is not None and _should_delete(volume):
                 await delete(self._client, volume)
         return Result()
 
@@ -201,16 +201,19 @@ class LocalPathProvisioner:
 def _queue_keys_for_released_volume(
     _: PersistentVolume | None, volume: PersistentVolume | None
 ) -> tuple[str, ...]:
-    """Enqueues a released volume that this provisioner should delete."""
-    if (
-        volume is None
-        or volume.metadata.annotations.get(PROVISIONED_BY) not in PROVISIONERS
-        or volume.spec.persistent_volume_reclaim_policy != "Delete"
-        or volume.status.phase != RELEASED
-        or volume.metadata.deletion_timestamp is not None
-    ):
+    if volume is None or not _should_delete(volume):
         return ()
     return (volume.metadata.name,)
+
+
+def _should_delete(volume: PersistentVolume) -> bool:
+    if (
+        volume.metadata.annotations.get(PROVISIONED_BY) not in PROVISIONERS
+        or volume.spec.persistent_volume_reclaim_policy != "Delete"
+        or volume.status.phase != RELEASED
+    ):
+        return False
+    return volume.metadata.deletion_timestamp is None
 
 
 def _queue_key_to_install_default_class(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:

@@ -51,10 +51,14 @@ def _make_finalizer_event_handler(finalizer: str) -> Any:
     def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
         if new is None:
             return ()
-        is_deleting = new.metadata.deletion_timestamp is not None
-        return own_key(old, new) if is_deleting == (finalizer in new.metadata.finalizers) else ()
+        return own_key(old, new) if _may_need_finalizer_change(new, finalizer) else ()
 
     return keys_for_change
+
+
+def _may_need_finalizer_change(obj: HasMetadata, finalizer: str) -> bool:
+    is_deleting = obj.metadata.deletion_timestamp is not None
+    return is_deleting == (finalizer in obj.metadata.finalizers)
 
 
 def _with_desired_finalizer(obj: Any, finalizer: str) -> Any:
@@ -96,15 +100,13 @@ class ClaimProtection:
             pod = old or new
             assert pod is not None
             return pod_pvc_keys(pod)
-        if old.metadata.uid != new.metadata.uid:
-            return (*pod_pvc_keys(old), *pod_pvc_keys(new))
         return pod_pvc_keys(new) if have_containers_stopped(new) or is_pod_terminated(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
         if claim is None:
             return Result()
-        if not _make_finalizer_event_handler(CLAIM_FINALIZER)(None, claim):
+        if not _may_need_finalizer_change(claim, CLAIM_FINALIZER):
             await self._update_unused_condition(key, claim)
             return Result()
         if claim.metadata.deletion_timestamp is not None:
@@ -179,7 +181,7 @@ class VolumeProtection:
 
     async def reconcile(self, key: str) -> Result:
         volume = self._volumes.get("", key)
-        if volume is None or not _make_finalizer_event_handler(VOLUME_FINALIZER)(None, volume):
+        if volume is None or not _may_need_finalizer_change(volume, VOLUME_FINALIZER):
             return Result()
         if volume.metadata.deletion_timestamp is None or volume.status.phase != BOUND:
             await self._client.update(_with_desired_finalizer(volume, VOLUME_FINALIZER))
@@ -209,7 +211,7 @@ class AttributesClassProtection:
 
     async def reconcile(self, key: str) -> Result:
         found = self._classes.get("", key)
-        if found is None or not _make_finalizer_event_handler(CLASS_FINALIZER)(None, found):
+        if found is None or not _may_need_finalizer_change(found, CLASS_FINALIZER):
             return Result()
         if found.metadata.deletion_timestamp is not None:
             if any(

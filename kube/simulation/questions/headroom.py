@@ -96,7 +96,8 @@ def compute_headroom(simulator: Simulator, target: str | Path) -> SimulationAnsw
     for name, each in found.items():
         wanted = search.wanted[name]
         ledger.leave_unchecked(name, *each.omissions)
-        if each.total > wanted and trial.coverage.admission is not None:
+        if each.total > wanted:
+            assert trial.coverage.admission is not None  # every question is about a dump
             ledger.leave_unchecked(
                 name, *trial.coverage.admission.check_untried_replicas(search.workloads[name])
             )

@@ -228,7 +228,7 @@ class SkippedAdmission:
         """Yields the hooks that may see the request, by default of those that are skipped. Their matchConditions are assumed to hold."""
         resource = self._table.by_api_version(obj.api_version, obj.kind)
         hooks = self._hooks if hooks is None else hooks
-        if resource is None or not hooks:
+        if resource is None:
             return
         name = obj.metadata.namespace or "default"
         request = AdmissionAttributes(operation, resource, subresource, name, obj.metadata.name)

@@ -15,10 +15,9 @@ from kube.api.helpers.csi_migration import find_csi_migrated_plugin
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
 from kube.api.helpers.references import first_referenced_resource_type
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, Volume
-from kube.apimachinery.errors import ApiError, is_not_found, not_found
+from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.meta.v1 import StatusDetails
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 from kube.apiserver.authorization.interface import (
@@ -41,7 +40,7 @@ _KUBELET_LABELS: Final = frozenset(
 )
 _KUBELET_LABEL_DOMAINS: Final = (".kubelet.kubernetes.io", ".node.kubernetes.io")
 _KUBERNETES_DOMAINS: Final = (".kubernetes.io", ".k8s.io")
-_NODE_RESTRICTION_DOMAIN: Final = ".node-restriction.kubernetes.io"
+"""They include ``node-restriction.kubernetes.io``, whose labels administrators use to isolate nodes."""
 _NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 
 Check = Callable[[AdmissionContext, str], Coroutine[Any, Any, None] | None]
@@ -174,9 +173,9 @@ class NodeRestriction:
                 if audience in await self._get_csi_driver_token_audiences(pod, volume):
                     return
             except ApiError as error:
-                if not is_not_found(error) or error.details is None:
+                if not is_not_found(error):
                     raise
-                missing.append(_format_not_found_message(error.details))
+                missing.append(_format_not_found_message(error))
         if missing:
             why = aggregate_error_messages(missing)
             raise forbidden_error(ctx, f"error validating audience {quote(audience)}: {why}")
@@ -202,8 +201,6 @@ class NodeRestriction:
         if (claim := volume.persistent_volume_claim) is not None or volume.ephemeral is not None:
             name = f"{pod.metadata.name}-{volume.name}" if claim is None else claim.claim_name
             bound = (await self._claims.get_or_raise_not_found(pod.metadata.namespace, name)).spec.volume_name
-            if not bound:
-                raise not_found("persistentvolumes", "")
             source = (await self._volumes.get_or_raise_not_found("", bound)).spec
         plugin = source.csi or find_csi_migrated_plugin(source)
         if plugin is None:
@@ -284,8 +281,10 @@ def _has_volume_for_signer(pod: Pod, signer: str) -> bool:
     )
 
 
-def _format_not_found_message(details: StatusDetails) -> str:
+def _format_not_found_message(error: ApiError) -> str:
     """Returns a "not found" message in the format of client-go's listers, such as `pod "web" not found`."""
+    details = error.details
+    assert details is not None
     return f"{'.'.join(filter(None, (details.kind.removesuffix('s'), details.group)))} {quote(details.name)} not found"
 
 
@@ -343,8 +342,6 @@ def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[st
     """Returns the changed labels that a kubelet may not set. With such labels, a compromised node could
     attract other pods.
     """
-    if new == old:
-        return []
     changed = {key for key, _ in new.items() ^ old.items()}
     return sorted(key for key in changed if _is_forbidden_label(key))
 
@@ -352,8 +349,6 @@ def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[st
 def _is_forbidden_label(label: str) -> bool:
     domain, slash, _ = label.partition("/")
     domain = f".{domain}" if slash else ""
-    if domain.endswith(_NODE_RESTRICTION_DOMAIN):
-        return True
     return (
         domain.endswith(_KUBERNETES_DOMAINS)
         and label not in _KUBELET_LABELS

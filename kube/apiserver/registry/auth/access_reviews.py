@@ -77,7 +77,8 @@ class LocalSubjectAccessReviewHandler(SubjectAccessReviewHandler):
         obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_local_review, obj)
         asked = obj.spec.resource_attributes
-        if asked is not None and asked.namespace != ctx.namespace:
+        assert asked is not None  # validation requires it
+        if asked.namespace != ctx.namespace:
             raise bad_request(f"spec.resourceAttributes.namespace must match namespace: {ctx.namespace}")
         return obj
 
@@ -168,8 +169,7 @@ def _attributes_from_spec(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> t
     if asked is not None:
         return _parse_resource_attributes(user, asked)
     path: v1.NonResourceAttributes | None = spec.non_resource_attributes
-    if path is None:
-        raise ValueError("the review names neither a resource nor a path")
+    assert path is not None  # validation requires one of the two
     return Attributes(user=user, verb=path.verb, path=path.path, resource_request=False), ""
 
 

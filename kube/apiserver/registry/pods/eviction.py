@@ -59,9 +59,8 @@ class EvictionRest(CreateOnlyRestHandler):
         """Evicts the pod. Raises ApiError 429 if its PodDisruptionBudget forbids that, or 500 if several
         budgets select it.
         """
-        options = eviction.delete_options or meta_v1.DeleteOptions()
-        if ctx.dry_run:
-            options = replace(options, dry_run=("All",))
+        # Any value of dryRun has already set ``ctx.dry_run``.
+        options = replace(eviction.delete_options or meta_v1.DeleteOptions(), dry_run=())
         ctx = replace(ctx, subresource="")
         retries = CONFLICT_ATTEMPTS if _precondition_resource_version(options) is None else 1
         while True:
@@ -133,11 +132,11 @@ class EvictionRest(CreateOnlyRestHandler):
     async def _mark_disruption_target(
         self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions
     ) -> meta_v1.DeleteOptions:
-        asked = options.preconditions
-        if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
+        asked = options.preconditions or meta_v1.Preconditions()
+        if asked.uid is not None and asked.uid != pod.metadata.uid:
             # The deletion will fail on its UID precondition, so don't add the DisruptionTarget condition.
             return options
-        wanted = _precondition_resource_version(options)
+        wanted = asked.resource_version
 
         def add_condition(old: Pod) -> Pod:
             if wanted is not None and old.metadata.resource_version != wanted:
@@ -150,7 +149,7 @@ class EvictionRest(CreateOnlyRestHandler):
             )
 
         written = await self._pods.update_bypassing_admission(ctx, ctx.namespace, ctx.name, add_condition)
-        if wanted is None or asked is None:
+        if wanted is None:
             return options
         version = written.object.metadata.resource_version
         return replace(options, preconditions=replace(asked, resource_version=version))
