@@ -18,6 +18,7 @@ from kube.api.types.core_v1 import (
     ServicePort,
     ServiceSpec,
 )
+from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.endpoints import (
     CONTROLLER,
@@ -32,6 +33,8 @@ from kube.controllers.endpoints import (
     build_subsets,
     truncate_subsets,
 )
+from kube.controllers.endpointslice.membership import find_pods_for_service
+from tests.executed_lines import record_lines
 from tests.variants import vary
 
 METRICS = ServicePort(name="metrics", port=9, target_port=9, protocol="TCP")
@@ -216,3 +219,18 @@ def test_addresses_that_are_not_ready_are_dropped_first(most, sizes, is_truncate
 
 def test_a_service_without_a_cluster_ip_is_labelled_headless():
     assert HEADLESS in build_endpoints_labels(service(cluster_ip=""))
+
+
+@pytest.mark.parametrize(("name", "kind"), [("endpoint", Endpoints), ("endpointslice", EndpointSlice)])
+async def test_no_event_is_awaited_for_a_write_that_the_watch_has_passed(name, kind):
+    stepper = Stepper(name, service())
+    stepper.lister(kind).advance_version("1")
+    await stepper.reconcile("default/web")
+    assert stepper.put(stepper.written) == ["default/web"]
+
+
+def test_the_pods_of_a_selector_with_one_label_are_not_scanned():
+    pods = Stepper("endpoint", *(pod(f"p{number}") for number in range(200))).lister(Pod)
+    with record_lines() as lines:
+        assert len(find_pods_for_service(pods, service())) == 200
+    assert len(lines) < 200

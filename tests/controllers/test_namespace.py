@@ -37,6 +37,7 @@ from kube.controllers.namespace import (
     summarize_remaining_objects,
     update_deletion_conditions,
 )
+from tests.executed_lines import record_lines
 from tests.variants import vary
 
 TABLE = build_builtin_resource_table()
@@ -348,3 +349,9 @@ async def test_each_resource_is_listed_once_if_it_can_be_deleted():
         ", "
     )
     assert (actions.count("list pods"), actions.count("list deployments")) == (1, 0)
+
+
+async def test_resources_without_objects_are_not_added_up():
+    with record_lines(RemainingContent.__add__) as lines:
+        await Stepper(NamespaceController, DOOMED).reconcile("doomed")
+    assert len(lines) < len(list(TABLE))

@@ -80,3 +80,7 @@ def test_only_the_deletion_of_an_account_enqueues_its_secrets():
     stepper = Stepper(SIGNING, SECRET)
     assert stepper.put(ACCOUNT) == stepper.put(vary(ACCOUNT, secrets=())) == []
     assert stepper.remove(ACCOUNT) == ["default/t"]
+
+
+def test_an_account_that_is_replaced_by_a_namesake_enqueues_its_secrets():
+    assert Stepper(SIGNING, SECRET, ACCOUNT).put(NAMESAKE) == ["default/t"]

@@ -208,3 +208,10 @@ def test_a_failure_finds_the_nodes_of_a_dump_by_their_zone():
             }
 
     assert run(main()) == {("a", True), ("b", False), ("c", True)}
+
+
+def test_what_every_cluster_creates_gets_no_stand_in(load):
+    needy = pod(spec={"serviceAccountName": "default", "priorityClassName": "system-node-critical"})
+    assert not [
+        key for key in stored(load(needy)) if key.startswith(("serviceaccounts/", "priorityclasses/"))
+    ]

@@ -2,6 +2,7 @@
 
 import asyncio
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -32,8 +33,12 @@ from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
+from kube.apiserver.admission.plugins.service_account import ServiceAccountAdmission
 from kube.apiserver.authentication.interface import NODE_REGISTRAR
 from kube.apiserver.loopback import ADMIN
+from kube.base.chance import SeededRandom
+from tests.apiserver.admission.test_node_restriction import TABLE, build_store
+from tests.clock import FakeClock
 
 TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount"
 
@@ -351,3 +356,13 @@ async def test_a_pod_waits_for_the_default_account(bare_api, clock):
     await bare_api.create(ServiceAccount(metadata=ObjectMeta(name="default")))
     clock.advance(0.2)
     assert (await creation).spec.service_account_name == "default"
+
+
+async def test_a_second_admission_keeps_the_spec_that_replicas_share():
+    store = build_store(
+        TABLE.get("", "v1", "serviceaccounts"), [ServiceAccount(metadata=ObjectMeta(name="default"))]
+    )
+    plugin = ServiceAccountAdmission({("", "serviceaccounts"): store}, FakeClock(), SeededRandom(1))
+    first = await plugin.admit(SimpleNamespace(namespace="default", object=pod()))
+    second = await plugin.admit(SimpleNamespace(namespace="default", object=first))
+    assert second.spec is first.spec

@@ -30,8 +30,10 @@ from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
+from kube.base.wire.certificate import is_issued_by
 from kube.base.wire.certificate_request import parse_certificate_request
 from tests.clock import FakeClock
+from tests.executed_lines import record_lines
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 
@@ -76,9 +78,9 @@ async def test_a_certificate_expires_while_its_connection_lives(authenticator, a
     assert caught.value.code == 401
 
 
-def nameless(now):
+def nameless(now, group="system:masters"):
     key = ec.generate_private_key(ec.SECP256R1())
-    groups = x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:masters")])
+    groups = x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, group)])
     made = datetime.fromtimestamp(now, UTC)
     builder = x509.CertificateBuilder().subject_name(groups).issuer_name(groups).public_key(key.public_key())
     builder = builder.serial_number(1).not_valid_before(made).not_valid_after(made + timedelta(days=1))
@@ -248,3 +250,20 @@ async def test_only_an_allowed_proxy_names_the_user(
         assert user.username == expected
         assert "" not in user.groups
     assert list(headers) == ["Accept"]
+
+
+@pytest.mark.filterwarnings("ignore:Attribute's length must be")
+async def test_an_empty_common_name_identifies_no_user(clock):
+    # cryptography refuses to write such a name, so the OID of an empty organization is replaced.
+    certificate = nameless(clock.now(), "").replace(bytes.fromhex("060355040a"), bytes.fromhex("0603550403"))
+    assert await CertificateAuthenticator(clock, Metrics()).authenticate(Credentials(certificate)) is None
+
+
+async def test_the_issuer_of_a_certificate_is_verified_once(authority, clock):
+    ca = authority.certificate
+    proxies = ProxyAuthenticator(RequestHeader(client_ca=ca), CertificateAuthenticator(clock, Metrics()), ca)
+    credentials = Credentials(issue(authority, clock.now(), "CN=jane"))
+    for is_first in (True, False):
+        with record_lines(is_issued_by) as lines:
+            assert (await proxies.authenticate(credentials)).username == "jane"
+        assert bool(lines) is is_first

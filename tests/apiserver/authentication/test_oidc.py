@@ -274,3 +274,9 @@ async def test_only_the_configured_algorithms_are_accepted(provider, client):
     tokens = OidcAuthenticator(configuration(provider, BY_CLAIM), ("RS256",), lambda: client, FakeClock())
     with pytest.raises(InvalidCredentialsError, match="unsupported algorithm"):
         await tokens.authenticate_token(KEY.sign({"iss": provider.url, "exp": 4e9, **CLAIMS}), ())
+
+
+async def test_an_opaque_token_is_ignored_even_if_the_issuer_is_empty(provider, client):
+    config = vary(configuration(provider, BY_CLAIM), issuer={"url": ""})
+    tokens = OidcAuthenticator(config, ("ES256",), lambda: client, FakeClock())
+    assert await tokens.authenticate_token("opaque", ()) is None

@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Node, ObjectReference, Pod, Secret, ServiceAc
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication import jwt
-from kube.apiserver.authentication.interface import InvalidCredentialsError
+from kube.apiserver.authentication.interface import CREDENTIAL_ID, InvalidCredentialsError
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator, sign_legacy_token
 from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
@@ -24,6 +24,7 @@ from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
+from tests.executed_lines import record_lines
 from tests.variants import vary
 
 API = ("api",)
@@ -289,3 +290,19 @@ async def test_a_legacy_token_needs_its_secret_and_its_account(claims, secret, a
     )
     with pytest.raises(InvalidCredentialsError, match=message) if message else nullcontext():
         assert await tokens.authenticate_token(token, API)
+
+
+async def test_the_signature_of_a_token_is_verified_once():
+    server = Server()
+    token = server.issue()
+    for is_first in (True, False):
+        with record_lines(jwt.verify_signature) as lines:
+            assert await server.tokens.authenticate_token(token, API)
+        assert bool(lines) is is_first
+
+
+async def test_a_token_without_attestations_is_not_bound_to_a_webhook():
+    server = Server()
+    token = server.issue(validatingwebhookconfiguration=Reference("gone", "w"))
+    user = (await server.tokens.authenticate_token(token, API)).user
+    assert list(user.extra) == [CREDENTIAL_ID]

@@ -10,6 +10,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_account_user
+from kube.apiserver.authorization import default_roles
 from kube.apiserver.authorization.default_roles import aggregate_rules, default_rbac_objects, reconcile
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.rbac import RbacPolicy
@@ -180,5 +181,6 @@ def test_a_binding_gets_its_labels_back_but_cannot_become_a_role():
 
 def test_the_scheduler_reads_pod_groups_only_where_they_are_served():
     asked = Attributes(user=SCHEDULER, verb="get", api_group="scheduling.k8s.io", resource="podgroups")
-    assert POLICY.authorize(asked).decision is Decision.NO_OPINION
+    default_roles._build_default_rbac_objects.cache_clear()  # importing this file has filled it
+    assert RbacPolicy(default_rbac_objects()).authorize(asked).decision is Decision.NO_OPINION
     assert RbacPolicy(default_rbac_objects(has_gangs=True)).authorize(asked).decision is Decision.ALLOW

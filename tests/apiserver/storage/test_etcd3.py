@@ -339,3 +339,20 @@ class TestList:
         options = ListOptions(continue_=first.continue_, resource_version="5")
         with pytest.raises(ApiError, match="specifying resource version is not allowed when using continue"):
             await etcd3.get_list(options)
+
+
+async def test_a_write_to_a_local_store_is_not_kept_for_its_watch_event(store, etcd3, key, config_map):
+    stream = await etcd3.watch_from(1, None)
+    created = await etcd3.create(key("a"), config_map("a"))
+    stream.cancel()
+    [written] = (await store.range(key("a"))).kvs
+    assert etcd3.decode_next_version(written) is not created
+
+
+async def test_a_deletion_after_a_read_from_the_store_causes_no_retry(etcd3, key, config_map):
+    await etcd3.create(key("a"), config_map("a"))
+    update = etcd3.begin_update(key("a"))
+    await update.read()
+    await etcd3.delete(key("a"))
+    assert not await update.should_retry(ValueError("refused"))
+    assert await update.delete() is None

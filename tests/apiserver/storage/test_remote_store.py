@@ -8,7 +8,12 @@ from msgspec.structs import replace
 
 from kube import open_store
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apiserver.storage.errors import KeyExistsError, KeyNotFoundError, WriteConflictError
+from kube.apiserver.storage.errors import (
+    CorruptObjectError,
+    KeyExistsError,
+    KeyNotFoundError,
+    WriteConflictError,
+)
 from kube.apiserver.storage.interface import update_with_retry
 from kube.store.errors import RequestTimeoutError
 
@@ -114,3 +119,13 @@ async def test_an_object_from_the_store_is_not_read_again(store, etcd3, cached):
     await update.read()
     store.range = None
     assert (await update.write(cached.object)).revision == cached.revision
+
+
+async def test_an_empty_value_is_not_taken_for_an_own_write(store, etcd3, key, config_map):
+    stream = await etcd3.watch_from(1, None)
+    await etcd3.create(key("a"), config_map("a"))
+    await store.optimistic_put(key("b"), b"", 0, 0)
+    stream.cancel()
+    [empty] = (await store.range(key("b"))).kvs
+    with pytest.raises(CorruptObjectError):
+        etcd3.decode_next_version(empty)

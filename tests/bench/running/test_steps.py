@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.bench.errors import BenchmarkError, NotReadyError
+from kube.bench.http.connection import Endpoint
 from kube.bench.http.load import Generator
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.inputs.sources import COPY_LABEL
@@ -16,6 +17,7 @@ from kube.bench.running.monitor import MOST_POINTS, OverloadDetector, RunTimelin
 from tests.bench.manifests import deployment, obj, patch_step, plan_of, pod, pvc, workload
 from tests.bench.running.test_preparation import APART, GUEST, prepare
 from tests.cli.test_bench_run import fixed_overload
+from tests.executed_lines import record_lines
 
 GET, DELETE = {"get": "a"}, {"delete": "a"}
 RELABEL = patch_step(metadata={"labels": {"a": "b"}})
@@ -318,3 +320,24 @@ def test_a_long_timeline_is_thinned_and_shows_copies_if_there_are_no_pods(pods, 
     built = timeline.build(counts)
     assert built.title == title
     assert MOST_POINTS / 2 <= len(built.series["ready"]) <= MOST_POINTS
+
+
+@pytest.mark.parametrize(("tree", "owners"), [(SECRET, {}), (PAGE, {"pages/default/web-0": "0"})])
+def test_only_custom_resources_are_remembered_as_owners(fake, tree, owners):
+    plan = plan_of(tree, GET)
+    with Generator() as generator:
+        run = runner.Run(generator, prepare(fake, plan, has_namespace=True), None)
+        for step in plan.steps:
+            run.measure(step)
+            fake.put(obj(tree["kind"], "web-0") | READY)
+    assert run.observer.owners.copies == owners
+
+
+def test_a_repeated_get_is_encoded_once(start):
+    measure = start(SECRET, GET | {"count": 1}, GET | {"count": 20}, watch=False)
+    measure()
+    with record_lines(Endpoint.request) as one:
+        measure()
+    with record_lines(Endpoint.request) as many:
+        measure()
+    assert len(many) < 2 * len(one)

@@ -7,7 +7,12 @@ from stepping import FAILURE, Stepper
 from kube.apimachinery.errors import already_exists
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector
-from kube.controllers.daemonset.plan import DaemonSetPlan, DaemonSetSnapshot, plan_rolling_update
+from kube.controllers.daemonset.plan import (
+    DaemonSetPlan,
+    DaemonSetSnapshot,
+    plan_rolling_update,
+    sort_oldest_first,
+)
 from kube.controllers.framework.history import (
     HASH_LABEL,
     build_template_restore_patch,
@@ -15,6 +20,7 @@ from kube.controllers.framework.history import (
     new_revision,
 )
 from tests.controllers.daemonset.test_core import GPU, NOW, OUT, daemon_set, node
+from tests.executed_lines import record_lines
 from tests.variants import vary
 
 KEY, SET = "default/web", daemon_set()
@@ -118,3 +124,20 @@ async def test_an_existing_revision_is_used_only_with_the_same_owner_and_templat
 
 def test_no_revision_is_deleted_below_the_limit():
     assert find_revisions_to_delete(vary(SET, spec={"revision_history_limit": 3}), [REVISION] * 2, ()) == []
+
+
+async def test_a_set_without_a_template_generation_gives_its_pods_no_such_label():
+    stepper = start(vary(SET, metadata={"annotations": {}}), responses={STATUS: SET})
+    await stepper.reconcile(KEY)
+    assert stepper.written.metadata.labels == {"app": "web", HASH_LABEL: NEW}
+
+
+async def test_a_relabelled_pod_is_released_once():
+    stepper = start(daemon("a"), vary(daemon("b"), metadata={"labels": {}}))
+    assert await stepper.reconcile(KEY, without=STATUS) == "patch pods/b"
+
+
+async def test_the_only_pod_of_a_node_is_not_sorted():
+    with record_lines(sort_oldest_first) as lines:
+        await start(daemon("a")).reconcile(KEY)
+    assert not lines

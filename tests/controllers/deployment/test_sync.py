@@ -80,3 +80,13 @@ async def test_an_existing_replica_set_is_used_only_with_the_same_owner_and_temp
         await Stepper("deployment", ROLLING, responses=responses).reconcile(KEY, without=("create", "get"))
         == actions
     )
+
+
+@pytest.mark.parametrize(("deadline", "writes"), [(None, 1), (600, 2)])
+async def test_a_new_replica_set_is_reported_as_progress_only_with_a_deadline(deadline, writes):
+    cached = vary(
+        ROLLING,
+        metadata={"annotations": {"deployment.kubernetes.io/revision": "1"}},
+        spec={"progress_deadline_seconds": deadline},
+    )
+    assert (await Stepper("deployment", cached).reconcile(KEY)).count(STATUS) == writes

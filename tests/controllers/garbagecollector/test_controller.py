@@ -1,14 +1,24 @@
 """The garbage collector deletes an object only if all its owners are certainly gone."""
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 from services import terminating
 from stepping import CONFLICT, FAILURE, NOT_FOUND, Stepper
 
 from kube.api.resources import BUILTIN
+from kube.api.resources.table import build_builtin_resource_table
+from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import ConfigMap, Event, Node
+from kube.apimachinery import serializer
 from kube.controllers.garbagecollector.controller import UnknownOwnerError
+from kube.controllers.garbagecollector.graph import OwnershipGraph
+from kube.simulation.scenario.inputs.origin import register_crd_resources
+from tests.bench.manifests import page_crd
 from tests.controllers.garbagecollector.test_graph import meta, reference
+from tests.executed_lines import record_lines
 from tests.variants import vary
 
 
@@ -144,3 +154,43 @@ async def test_an_owner_whose_kind_is_no_longer_served_is_not_taken_for_deleted(
     stepper = Stepper("garbagecollector", config_map("child", reference("owner", kind="Widget")))
     stepper.controller.graph.observe_object("v1", "Widget", meta("owner"))
     assert await stepper.reconcile("uid-child") == "retry"
+
+
+@pytest.mark.parametrize(("owner", "key"), [(OWNER, "uid-child"), (WAITING, "uid-owner")])
+async def test_one_owner_with_one_dependent_is_checked_without_a_pause(owner, key):
+    stepper = Stepper("garbagecollector", owner, CHILD)
+    paused = asyncio.Event()
+    asyncio.get_running_loop().call_soon(paused.set)
+    await stepper.reconcile(key)
+    assert not paused.is_set()
+
+
+def test_an_ordinary_update_causes_no_search_for_invalid_references():
+    stepper = Stepper("garbagecollector", OWNER, CHILD)
+    with record_lines(OwnershipGraph.pop_invalid_references) as lines:
+        assert stepper.put(vary(CHILD, data={"a": "b"})) == []
+    assert not lines
+
+
+async def test_an_owner_that_is_named_in_another_version_is_looked_up():
+    owner = HorizontalPodAutoscaler(metadata=meta("owner"))
+    child = config_map("child", reference("owner", kind=owner.kind, api_version="autoscaling/v1"))
+    get = "get horizontalpodautoscalers/owner"
+    assert (
+        await Stepper("garbagecollector", owner, child, responses={get: owner}).reconcile("uid-child") == get
+    )
+
+
+async def test_a_custom_resource_that_has_vanished_does_not_hold_its_orphaning_owner():
+    resources = build_builtin_resource_table()
+    [pages] = register_crd_resources(
+        resources, [serializer.decode(CustomResourceDefinition, serializer.encode(page_crd()))]
+    )
+    stepper = Stepper(
+        "garbagecollector", ORPHANING, resources=resources, responses={"patch pages/child": NOT_FOUND}
+    )
+    stepper.controller.graph.observe_object(pages.api_version, pages.kind, CHILD.metadata)
+    assert (
+        await stepper.reconcile("uid-owner", without="patch pages")
+        == "get pages/child, patch configmaps/owner"
+    )

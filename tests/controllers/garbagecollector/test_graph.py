@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.controllers.garbagecollector import graph as graph_module
 from kube.controllers.garbagecollector.graph import ObjectIdentity, OwnershipGraph
+from tests.executed_lines import record_lines
 
 
 def reference(name, *, block=False, kind="ConfigMap", api_version="v1", uid=None):
@@ -277,3 +278,30 @@ def test_a_further_owner_leaves_the_earlier_references_as_they_are(graph):
     see(graph, "child", reference("a"))
     assert see(graph, "child", reference("a"), reference("b")) == ["uid-b"]
     assert graph.observe_deletion("uid-a") == ["uid-child"]
+
+
+@pytest.mark.parametrize(("count", "is_indexed"), [(1, False), (40, True)])
+def test_only_many_owners_get_an_index_and_it_is_reused(graph, count, is_indexed):
+    see(graph, "child", *(reference(str(number)) for number in range(count)))
+    child = graph.nodes["uid-child"]
+    child.references_to("uid-0")
+    index = child.owners_by_uid
+    child.references_to("uid-1")
+    assert child.owners_by_uid is index
+    assert bool(index) is is_indexed
+
+
+def test_unchanged_owners_are_not_scanned(graph):
+    owners = [reference(str(number)) for number in range(200)]
+    see(graph, "child", *owners)
+    with record_lines() as lines:
+        see(graph, "child", *owners, deleting=True)
+    assert len(lines) < 200
+
+
+def test_dependents_are_not_scanned_when_their_owner_appears_as_they_named_it(graph):
+    for number in range(200):
+        see(graph, str(number), reference("owner"))
+    with record_lines() as lines:
+        see(graph, "owner")
+    assert len(lines) < 200

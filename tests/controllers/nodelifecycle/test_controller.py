@@ -12,6 +12,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
 from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
 from tests.controllers.nodelifecycle.test_roster import node
+from tests.executed_lines import record_lines
 from tests.logs import list_problems
 from tests.variants import vary
 
@@ -124,6 +125,7 @@ async def test_a_pod_is_marked_when_it_is_bound_to_a_node_that_is_not_ready(cach
     assert bool(stepper.put(pod("web"))) is is_enqueued
     assert (PATCH in await stepper.reconcile("pod/default/web")) is is_marked
     assert stepper.put(pod("web")) == stepper.remove(pod("web")) == []
+    assert await stepper.reconcile("pod/default/web") == ""
 
 
 async def test_no_pod_is_marked_before_its_node_is_monitored():
@@ -154,3 +156,23 @@ async def test_a_deleted_node_is_forgotten_instead_of_tainted():
 async def test_a_ready_node_keeps_the_taints_of_others():
     stepper = await start(tainted(READY, "out-of-service"))
     assert await stepper.reconcile("node/node") == ""
+
+
+@pytest.mark.parametrize(
+    ("labels", "actions"), [({}, "patch nodes/node"), ({"topology.kubernetes.io/zone": "other"}, "")]
+)
+async def test_a_changed_node_stays_queued_for_its_taint_unless_it_leaves_the_zone(labels, actions):
+    stepper = await start(ILL)
+    stepper.put(vary(tainted(ILL, "unreachable"), metadata={"labels": ILL.metadata.labels | labels}))
+    await monitor(stepper, 5)
+    assert await stepper.reconcile("taint") == actions
+
+
+async def test_a_pass_does_not_scan_steady_nodes_that_have_not_changed():
+    names = [f"n{number}" for number in range(500)]
+    config = NodeLifecycleConfig(steady_nodes=frozenset(names))
+    stepper = Stepper(partial(NodeLifecycleController, config=config), *map(node, names))
+    await monitor(stepper, 0)
+    with record_lines() as lines:
+        await monitor(stepper, 5)
+    assert len(lines) < 500

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, NodeCondition, NodeSpec, NodeStatus, Taint
-from kube.apimachinery.errors import conflict
+from kube.apimachinery.errors import ApiError, conflict
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.health import (
     NodeHealth,
@@ -248,3 +248,20 @@ def test_when_everything_looks_dead_nothing_is():
     verdict = update_zone_states_and_rates(zones, {"a": fine, "b": dead}, EvictionRates(), 3.0)
     assert (verdict.entered_full, verdict.left_full) == (False, True)
     assert [zone.limiter.rate for zone in zones.values()] == [0.1, 0.1]
+
+
+def test_a_taint_that_is_added_again_keeps_its_time():
+    held = (Taint(key="a", effect="NoExecute", time_added="2001-01-01T00:00:00Z"),)
+    assert apply_taint_changes(held, held, (), NOW) == held
+
+
+async def test_endless_conflicts_are_not_taken_for_a_deleted_node():
+    class Client:
+        async def get(self, *_):
+            return Node()
+
+        async def patch(self, *_, **_options):
+            raise conflict("nodes", "a")
+
+    with pytest.raises(ApiError, match="cannot be fulfilled"):
+        await write_taints(Client(), Node(), lambda _: ((Taint(key="a"),), ()), NOW)

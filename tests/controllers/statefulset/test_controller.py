@@ -149,3 +149,8 @@ async def test_a_large_set_pauses_between_reconciles():
     stepper = start(stateful_set(50), *map(member, range(50)))
     await stepper.reconcile(KEY)
     assert await stepper.reconcile(KEY) == "requeue 0.005"
+
+
+def test_a_deleted_pod_enqueues_its_owner_whatever_its_name():
+    stray = vary(member(), metadata={"name": "other-0"})
+    assert start(stray).remove(stray) == [KEY]

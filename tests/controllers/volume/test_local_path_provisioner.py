@@ -56,7 +56,9 @@ async def test_a_pvc_gets_the_storage_that_it_still_lacks(cached, actions):
     ],
 )
 async def test_only_its_own_released_volume_with_the_policy_delete_is_deleted(cached, actions):
-    assert await Stepper(NAME, cached).reconcile("disk") == actions
+    stepper = Stepper(NAME)
+    assert bool(stepper.put(cached)) is bool(actions)
+    assert await stepper.reconcile("disk") == actions
 
 
 def test_deletions_and_foreign_pvcs_are_ignored():

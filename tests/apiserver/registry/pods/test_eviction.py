@@ -80,3 +80,11 @@ async def test_only_the_last_allowed_eviction_changes_the_condition(
     kept, condition = (await api.get(PodDisruptionBudget, "b")).status.conditions
     assert (kept, condition.status) == (other, after)
     assert (condition.last_transition_time != OLD.last_transition_time) is is_transition
+
+
+async def test_a_dry_run_only_checks_the_deletion(api):
+    made = await running(api)
+    await evict(api, dry_run=("All",))
+    with pytest.raises(ApiError, match="the ResourceVersion in the precondition"):
+        await evict(api, dry_run=("All",), preconditions=Preconditions(resource_version="1"))
+    assert await api.get(Pod, "p") == made
