@@ -82,7 +82,8 @@ class HealthCheckingProxier:
                 if port not in (0, check.port) or not (port or check.ready):
                     self._checks.pop(key).close()
                     check = None
-            if server is not None and port:
+            if port:
+                assert server is not None
                 if check is None:
                     check = self._checks[key] = _ServiceHealthCheck(*key, port)
                     await self._start_health_check_server(

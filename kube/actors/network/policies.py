@@ -142,13 +142,15 @@ class NetworkPolicyEnforcer(Actor[Any]):
             rules.set_namespace(new)
 
     def _schedule_rule_load(self) -> None:
-        if not self._unsynced_kinds and not self._rules.has_policies:
+        if self._unsynced_kinds:
+            return
+        if not self._rules.has_policies:
             # Without policies, don't make pods wait for rules, so that they can start even on a kernel
             # without nftables.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()
-        if not self._unsynced_kinds and not self._is_loading and (self._has_changes or self._waiting):
+        if not self._is_loading and (self._has_changes or self._waiting):
             self._is_loading = True
             self.context.tasks.start(self._load_pending_rule_changes(), name="load rules")
 

@@ -45,7 +45,8 @@ class Watchdog:
         self._send(f"-{pid}")
 
     def _send(self, line: str) -> None:
-        if self._process is not None and self._process.stdin is not None:
+        if self._process is not None:
+            assert self._process.stdin is not None
             with suppress(OSError):
                 self._process.stdin.write(os.fsencode(f"{line}\n"))
 

@@ -9,7 +9,8 @@ from msgspec import Struct
 from kube.api.helpers.qos import GUARANTEED, get_pod_qos_class
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
 from kube.base.clock import Clock, SteadyWallClock
-from kube.client.events import NORMAL, WARNING, EventRecorder
+from kube.client.event_broadcaster import SourceEventRecorder
+from kube.client.events import NORMAL, WARNING
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeServiceError
 from kube.kubelet.backoff import RESTART_BACKOFF_RESET, PerKeyBackoff
@@ -60,7 +61,7 @@ class NodeState:
         images: ImageService,
         probes: ProbeRunner,
         *,
-        recorder: EventRecorder,
+        recorder: SourceEventRecorder,
         clock: Clock,
         helper: "Callable[[NodeState], RuntimeHelper] | None" = None,
         registrar: TypedClient | None = None,

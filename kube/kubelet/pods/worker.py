@@ -15,7 +15,6 @@ from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
-from kube.client.event_broadcaster import SourceEventRecorder
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import PodWorkerHost
@@ -167,7 +166,7 @@ class PodWorker:
             if self._runtime.finished:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
-            if self.pod.status.phase == "Pending" and isinstance(node.recorder, SourceEventRecorder):
+            if self.pod.status.phase == "Pending":
                 # Clients expect the Event "Started" before the pod is Ready.
                 await node.recorder.give_head_start(self.pod)
         status = self._generate_status(terminal=False)

@@ -66,8 +66,10 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
         if hooks is None:
             return await super().pre_stop(pod, status, known, grace)
         container = next((each for each in all_containers(pod.spec) if each.name == known.name), None)
-        hook = None if container is None or container.lifecycle is None else container.lifecycle.pre_stop
-        if container is None or hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
+        if container is None or container.lifecycle is None:
+            return 0.0
+        hook = container.lifecycle.pre_stop
+        if hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
             return 0.0
         node, began = self._node, self._node.clock.monotonic()
         with suppress(TimeoutError):  # running out of grace period is not a hook failure

@@ -61,7 +61,7 @@ class Ruleset:
                 self.servers.pop(name, None)
             else:
                 self.servers[name], self._rules[name] = server, new
-            for chain in [each for each in old.chains if each not in new.chains]:
+            for chain in old.chains:
                 # Only empty the chain for now. Kernels before 6.2 refuse to delete a recently referenced
                 # chain.
                 chains[chain], self._stale[chain] = _EMPTY_CHAIN, now

@@ -76,7 +76,8 @@ class UserspaceProxier:
             for listening in [each for each in server.listeners if each not in server.frontends]:
                 server.listeners.pop(listening).close()
             for listener in server.listeners.values():
-                if isinstance(listener, UdpListener) and virtual is not None:
+                if isinstance(listener, UdpListener):
+                    assert virtual is not None, "a removed port has no listeners"
                     listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
         # Open new listeners only after all old ones are closed, because an address may have moved between

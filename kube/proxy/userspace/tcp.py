@@ -110,7 +110,7 @@ class _Side(asyncio.Protocol):
 
     def resume_reading(self) -> None:
         """Does nothing while there is no room for more data."""
-        if self.is_at_eof or self.transport.is_closing():
+        if self.is_at_eof:
             return
         if self.peer is not None and self.peer.is_backlogged:
             return
@@ -119,14 +119,14 @@ class _Side(asyncio.Protocol):
 
     def pause_writing(self) -> None:
         self.is_backlogged = True
-        if self.peer is not None and not self.peer.transport.is_closing():
-            self.peer.transport.pause_reading()
+        assert self.peer is not None, "only the peer writes"
+        self.peer.transport.pause_reading()
 
     def resume_writing(self) -> None:
         self.is_backlogged = False
         self.resumptions += 1
-        if self.peer is not None:
-            self.peer.resume_reading()
+        assert self.peer is not None
+        self.peer.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed.set()

@@ -87,10 +87,9 @@ class ListenerFaults:
 
     def _get_delay(self, connection: ForwardedConnection) -> float:
         flow = self._open_flows.get(connection)
-        if flow is None or not self.active:
+        if flow is None:
             return 0.0
-        if len(flow.clients) > 1:
-            self.check((flow,))
+        self.check((flow,))
         delay = 0.0
         for rule, fault in self.active.items():
             if _select_affected_clients(fault, flow):

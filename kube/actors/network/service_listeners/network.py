@@ -16,7 +16,7 @@ from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
-from kube.api.types.core_v1 import Node, Pod, Service
+from kube.api.types.core_v1 import Pod, Service
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.base.concurrency.tasks import TaskOwner
@@ -93,7 +93,7 @@ class LoopbackServiceNetwork(PodNetwork):
         self._view.apply(change.kind, change.old, change.new)
         if change.new is None and (change.kind is Service or change.old is None):
             self._listeners.close_orphans()
-        if self.faults.active and change.kind in (Pod, Node):
+        if self.faults.active:
             pods = (Peer.from_pod(change.new),) if isinstance(change.new, Pod) else ()
             self.faults.check(self._peers.list_direct_flows(), pods)
 
