@@ -13,6 +13,7 @@ from kube.api.types.core_v1 import (
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.server_index import VirtualServerIndex
 from kube.proxy.service_port import ServicePort, ServicePortName, service_ports
+from tests.proxy.calls import count_calls
 from tests.proxy.objects import endpoint, endpoint_slice, service, terminating
 
 WEB = ServicePortName("default", "web", "", "TCP")
@@ -150,3 +151,10 @@ def test_deleted_services_and_irrelevant_changes_leave_no_state_and_no_work(trac
     tracker.endpoint_slice_changed(endpoint_slice(of=""), endpoint_slice(of=""))
     tracker.on_zone_changed(tracker.zone)
     assert vars(tracker) == before
+
+
+def test_the_endpoints_of_a_headless_service_are_not_read(tracker) -> None:
+    endpoints = [endpoint(f"10.0.0.{each}") for each in range(200)]
+    tracker.on_service_changed(service(), service(ip="None"))
+    tracker.endpoint_slice_changed(None, endpoint_slice(*endpoints))
+    assert count_calls(tracker.pop_changes) < len(endpoints)

@@ -107,3 +107,10 @@ async def test_a_service_may_go_at_any_moment_after_a_client_has_connected(netwo
             for _ in range(20):
                 await asyncio.sleep(0)
     assert not list_problems(caplog.records)
+
+
+async def test_unchanged_ports_are_not_synced_again_while_the_node_has_no_address(sync, endpoints, caplog):
+    settings = ProxierSettings("IPv4", node_port_cidrs=("192.0.2.0/24",))
+    await sync({A: VirtualServer(ServicePort("SCTP", IP, 80), endpoints)}, settings)
+    await sync({}, settings)
+    assert caplog.text.count("does not support this protocol") == 1

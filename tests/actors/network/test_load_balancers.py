@@ -1,10 +1,12 @@
 """Services of type LoadBalancer."""
 
 import asyncio
+import errno
 import socket
 from ipaddress import ip_address, ip_network
 from itertools import count
 from types import SimpleNamespace
+from unittest.mock import Mock
 from zlib import crc32
 
 import pytest
@@ -149,7 +151,7 @@ async def test_the_address_of_a_deleted_service_is_free_again(kube_cluster):
 
 
 @needs.namespaces
-async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warning(ports):
+async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warning(ports, monkeypatch):
     port, messages = ports[0], []
     recorder = SimpleNamespace(event=lambda *event: messages.append(event[-1]))
 
@@ -173,3 +175,14 @@ async def test_with_real_nodes_a_service_gets_a_free_loopback_address_or_a_warni
         assert await change({"loadBalancerIP": "203.0.113.7"}, "is not in 127.0.0.0/8") == []
         assert await change({"ports": [{"port": port, "protocol": "SCTP"}]}, "only TCP and UDP") == []
         assert messages.count("Ensured load balancer") == 1
+
+        monkeypatch.setattr(socket.socket, "bind", bind := Mock(side_effect=OSError(errno.EACCES, "denied")))
+        assert (
+            await change(
+                {"ports": [{"port": port, "protocol": "TCP"}], "loadBalancerIP": None}, "only root may"
+            )
+            == []
+        )
+        assert {each.args[0] for each in bind.call_args_list} == {(str(first), port)}, (
+            "no other address helps"
+        )

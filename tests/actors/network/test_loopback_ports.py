@@ -57,3 +57,8 @@ async def test_a_port_may_close_at_any_moment_after_a_client_has_connected(caplo
                 for _ in range(20):
                     await asyncio.sleep(0)
     assert not list_problems(caplog.records)
+
+
+def test_a_node_port_is_published_only_once():
+    with pytest.raises(ValueError, match="published twice: leave out 81:30080"):
+        parse_published_node_ports(["80:30080", "80:30080/udp", "81:30080"])

@@ -1,12 +1,14 @@
 """Pods whose image is this host."""
 
+import asyncio
 import json
 import os
 import sys
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -199,3 +201,81 @@ async def test_only_the_rule_of_a_host_image_replaces_an_image_and_it_needs_a_co
     assert "KUBE_PROGRAM_IMPORT_PATH" not in str((await images.acquire_rootfs(image.id)).config.env)
     with pytest.raises(RuntimeServiceError, match="no command specified"):
         images.apply_rule(ContainerConfig("main", "host", image.id))
+
+
+@needs.proc
+def test_a_refresh_remounts_only_the_overlays_with_code_that_are_still_in_place(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from kube.cri.oci import host_root
+
+    device = f"{os.major(tmp_path.stat().st_dev)}:{os.minor(tmp_path.stat().st_dev)}"
+    mounts = (
+        ("code", device, "kube-host-code"),
+        ("other", device, "overlay"),
+        ("replaced", "0:0", "kube-host-code"),
+    )
+    table, remounted = "", []
+    for name, number, source in mounts:
+        (tmp_path / name).mkdir()
+        table += f"2 1 {number} / {tmp_path / name} rw - overlay {source} rw\n"
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "argv", ["", "refresh"])
+        patch.setattr(Path, "read_bytes", lambda _: table.encode())
+        patch.setattr(host_root, "select", Mock(select=Mock(side_effect=[([],), ([sys.stdin],)])))
+        patch.setattr(host_root, "_mount", lambda _source, place, *_: remounted.append(place.resolve().name))
+        host_root.main()
+    assert remounted == ["code"]
+
+
+@needs.namespaces
+@pytest.mark.parametrize(("host_containers", "processes"), [(0, 0), (2, 1)])
+async def test_a_node_refreshes_files_in_one_process_if_it_has_host_images(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, host_containers: int, processes: int
+) -> None:
+    from kube.cri.oci import containers, host_images
+
+    images = ["sha256:1", *[host_images.PREFIX] * host_containers]
+    stored = [
+        (name, Mock(sandbox_id="pod", status=Mock(id=name), config=ContainerConfig(name, "web", image)))
+        for name, image in zip("abc", images, strict=False)
+    ]
+    monkeypatch.setattr(containers.records, "load_records", lambda *_: stored)
+    for name in ("Container", "specifications"):
+        monkeypatch.setattr(containers, name, Mock())
+    machine = Mock(spawn=AsyncMock(return_value=Mock(wait=AsyncMock())))
+    unused = dict.fromkeys(("images", "shared", "clock", "new_id", "on_exit"))
+    manager = containers.ContainerManager(
+        machine, {"": None}, sandboxes={"pod": Mock(handler="")}, folder=tmp_path, **unused
+    )
+    async with aclosing(manager):
+        await manager.start(is_new=False)
+        await asyncio.sleep(0)
+    assert [each.args[-1] for each in machine.spawn.call_args_list] == ["refresh"] * processes
+
+
+@needs.namespaces
+async def test_the_rule_of_a_plain_command_hides_no_host_image_from_a_runtime(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from kube.actors.node import container_node
+
+    def refuse_node(_name: str, options: Any) -> None:
+        assert [find_image_rule(options.host_images, each).image for each in ("plain", "app")] == ["*", "app"]
+        raise RuntimeUnavailableError("checked")
+
+    monkeypatch.setattr(container_node, "choose_runtime", AsyncMock())
+    monkeypatch.setattr(container_node, "create_node_runtime", refuse_node)
+    programs = Mock(rules=[ImageRule(image="plain", command="a"), ImageRule(image="app", host_image=True)])
+    factory = container_node.ContainerNodeFactory(
+        Mock(),
+        tmp_path,
+        tmp_path,
+        programs,
+        host_images=parse_host_images(["*"]),
+        network=AsyncMock(),
+        proxy=None,
+        make_api=Mock(),
+    )
+    with pytest.raises(RuntimeUnavailableError, match="checked"):
+        await factory.create_node(Mock(node_name="node-0"), Mock(), "oci", Mock())

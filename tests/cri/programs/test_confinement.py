@@ -6,8 +6,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from kube import ApiError, Cluster
+from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
 from kube.api.helpers.volumes import LOCAL_PATH
-from kube.api.types.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeSpec
+from kube.api.types.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeSpec, Service
+from kube.client.typed import TypedClient
+from kube.cri.programs.network import PodNetwork
 from kube.kubelet.volumes.atomic_writer import make_directories
 from kube.kubelet.volumes.provisioned import provisioned_directory_name
 from tests.cri.programs.workloads import build_pod, build_service, idle, wait_for_reason
@@ -177,3 +180,21 @@ async def test_a_missing_env_file_is_reported_without_its_path_on_the_host():
         assert "the volume has no such file" in await wait_for_reason(
             cluster.client, "CreateContainerConfigError"
         )
+
+
+async def test_a_network_without_services_gives_no_variables_for_them(monkeypatch):
+    monkeypatch.setattr(LoopbackServiceNetwork, "link_service", PodNetwork.link_service)
+    async with run_pod(build_service(), build_pod()) as (_, pod):
+        assert "WEB_SERVICE_HOST" not in pod.environment
+
+
+@pytest.mark.parametrize("has_links", [True, False])
+async def test_services_are_listed_for_a_coroutine_only_if_it_has_service_links(monkeypatch, has_links):
+    def record(client, kind, *arguments, **options):
+        lists.append((kind, options.get("namespace")))
+        return send(client, kind, *arguments, **options)
+
+    lists, send = [], TypedClient.list
+    monkeypatch.setattr(TypedClient, "list", record)
+    async with run_pod(build_pod(spec={"enableServiceLinks": has_links})):
+        assert ((Service, "default") in lists) == has_links

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from kube import Cluster, ImageRule
-from kube.cri.programs import directories
+from kube.cri.programs import directories, guard
 from kube.cri.programs.directories import PodDirectories
 from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
@@ -60,3 +60,17 @@ def test_the_directories_of_other_users_stay(tmp_path, monkeypatch):
     with closing(PodDirectories()) as own:
         own.ensure_pod_dir("a")
     assert foreign.exists()
+
+
+@pytest.mark.parametrize(
+    ("platform", "expected"), [pytest.param("linux", [11], marks=needs.signals), ("win32", [])]
+)
+def test_the_watchdog_cleans_up_only_what_it_was_asked_to(tmp_path, monkeypatch, platform, expected):
+    killed = []
+    for name in ("own", "other"):
+        (tmp_path / name).mkdir()
+    lines = ["+11", "+12", "-12", f"d{tmp_path / 'own'}", f"?{tmp_path / 'other'}"]
+    monkeypatch.setattr(guard, "sys", SimpleNamespace(platform=platform, stdin=SimpleNamespace(buffer=lines)))
+    monkeypatch.setattr(os, "killpg", lambda group, _: killed.append(group), raising=False)
+    guard.main()
+    assert (killed, list(tmp_path.iterdir())) == (expected, [tmp_path / "other"])

@@ -3,15 +3,18 @@
 import os
 import socket
 from contextlib import aclosing, closing
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig
-from kube.cri.programs import running
+from kube.cri.programs import listeners, running
 from kube.cri.programs.listeners import is_session_listening
 from kube.cri.programs.network import PodNetwork, check_address, find_target_ports
-from kube.cri.programs.ports import LOOPBACK, PortPool
+from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from tests.actors.network.service_listeners import world as objects
 from tests.platforms import needs
@@ -111,3 +114,40 @@ def test_target_ports_are_the_known_tcp_ports_of_a_service_that_selects_the_pod(
     elsewhere = replace(service, metadata=replace(service.metadata, namespace="other"))
     for other in (elsewhere, objects.service(selector={}), objects.service(name="db")):
         assert find_target_ports(other, web) == {}
+
+
+@needs.proc
+@pytest.mark.parametrize(("owner", "user", "expected"), [(7, 7, [1, 3]), (7, 8, [1]), (0, 0, [1])])
+def test_a_process_with_hidden_files_counts_as_listening_if_its_user_owns_the_socket(
+    tmp_path, monkeypatch, owner, user, expected
+):
+    for each in ("net", "1/fd", "2/fd", "3"):
+        (tmp_path / each).mkdir(parents=True)
+    (tmp_path / "net/tcp").write_text(f"header\n0: 0100007F:0050 0:0 0A 0 0 0 {owner} 0 42")
+    (tmp_path / "1/fd/0").symlink_to("socket:[42]")
+    (tmp_path / "2/fd/0").symlink_to("socket:[43]")
+    status = SimpleNamespace(st_uid=user, st_mode=tmp_path.stat().st_mode)
+    with monkeypatch.context() as patch:
+        patch.setattr(listeners, "_PROC", tmp_path)
+        patch.setattr(Path, "stat", lambda *_, **__: status)
+        assert sorted(listeners.find_listening_processes(80)) == expected
+
+
+@pytest.mark.parametrize("successes", [1, 2], ids=["a server on 0.0.0.0 of Windows", "a faster cluster"])
+def test_a_block_of_ports_is_skipped_if_its_first_port_is_taken(monkeypatch, successes):
+    def allocate(*outcomes):
+        monkeypatch.setattr(socket.socket, "bind", Mock(side_effect=[*outcomes, *[None] * 10]))
+        with closing(PortPool()) as pool:
+            return pool.allocate()
+
+    assert allocate() == allocate() != allocate(*[None] * successes, OSError())
+
+
+def test_on_windows_a_server_is_found_although_its_address_could_be_reused(monkeypatch):
+    def bind(probe, _):
+        if not probe.getsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR):
+            raise OSError("the address is in use")
+
+    monkeypatch.setattr("kube.cri.programs.ports.os", SimpleNamespace(name="nt"))
+    monkeypatch.setattr(socket.socket, "bind", bind)
+    assert has_listener(8080)

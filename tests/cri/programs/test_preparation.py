@@ -15,6 +15,7 @@ from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.control import ControlClient, ControlServer
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.launcher import ACCOUNT_PATH
+from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.ports import PortPool
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
@@ -24,9 +25,9 @@ from tests.clock import FakeClock
 SHOW = "import os; print(os.environ.get('HOME') == 'own', 'KUBE_PROGRAM_CONTROL' in os.environ)"
 
 
-async def run_process(pod, *, name="main", host_image=False, **container):
+async def run_process(pod, *, name="main", host_image=False, network=None, **container):
     rule = ImageRule(image="web", command=[sys.executable, "-S", "-c", SHOW], host_image=host_image)
-    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, network=network)) as runner:
         runner.add_pod(pod)
         config = ContainerConfig(name, "web", "", **container)
         program = await runner.start(rule, PodSandboxConfig("web", pod.uid, "default"), config, id)
@@ -94,10 +95,15 @@ def test_a_host_path_keeps_its_place_although_a_mount_covers_it_in_the_container
 
 
 @pytest.mark.parametrize(
-    ("policy", "is_stopping", "warnings"), [("Never", False, [True]), ("Always", True, [])]
+    ("spec", "policy", "is_stopping", "warnings"),
+    [
+        (objects.pod("web"), "Never", False, [True]),
+        (objects.pod("web"), "Always", True, []),
+        (None, "Always", False, []),
+    ],
 )
 async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops(
-    policy, is_stopping, warnings
+    spec, policy, is_stopping, warnings
 ):
     events, rule = (
         [],
@@ -110,9 +116,7 @@ async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops
     world.complete_lists()
     async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, network=world.network)) as runner:
         runner.add_pod(
-            pod := ProgramPod(
-                "web", "default", objects.pod("web"), record_event=lambda *event: events.append(event[-1])
-            )
+            pod := ProgramPod("web", "default", spec, record_event=lambda *event: events.append(event[-1]))
         )
         pod.added_at -= 60
         program = await runner.start(rule, PodSandboxConfig("web", "web", "default"), config, id)
@@ -120,3 +124,15 @@ async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops
         world.put(objects.service(name="db"))
         assert await objects.is_waiting(program.task)
         assert (events, program.is_interrupted) == (warnings, False)
+
+
+async def test_a_process_without_unknown_hosts_waits_for_no_service():
+    class Network(PodNetwork):
+        async def wait_for_new_names(self, _, names):
+            waits.append(names)
+
+        wait_for_any_name = wait_for_new_names
+
+    waits = []
+    await run_process(ProgramPod("web", "default"), network=Network())
+    assert waits == []

@@ -156,3 +156,8 @@ def test_a_python_that_has_kube_actors_keeps_its_import_path(monkeypatch, tag):
     monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, os.pathsep.join((tag, *before)))
     bootstrap.main()
     assert sys.path == before
+
+
+def test_a_rule_without_a_directory_needs_no_access_to_the_working_directory(monkeypatch):
+    monkeypatch.setattr(Path, "is_dir", lambda path: path != Path() and os.path.isdir(path))  # noqa: PTH112  # it replaces that method
+    check_rules([ImageRule(image="web", command=[sys.executable])], strict=True)

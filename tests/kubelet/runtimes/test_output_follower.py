@@ -23,7 +23,7 @@ LABELS = {f"io.kubernetes.pod.{each}": "a" for each in ("namespace", "name", "ui
 
 
 async def follow(image, runtime, *writes, prints_logs=False):
-    """The container exits with the code 3, and another one of its pod with 4."""
+    """The container exits with the code 3, and another one of its pod with 4. Returns the loop iterations taken."""
     log = HostProgramContainerLog(float)
     for each in writes:
         log.write(each)
@@ -37,7 +37,12 @@ async def follow(image, runtime, *writes, prints_logs=False):
         HostProgramRunner(RULES, FakeClock(), lambda: None, prints_logs=prints_logs)
     ) as runner:
         follow_container(runner, machine, "3", ContainerConfig("main", image, "", labels=LABELS))
-        await asyncio.gather(*runner.output.followers.running())
+        iterations, following = 0, asyncio.gather(*runner.output.followers.running())
+        while not following.done():
+            iterations += 1
+            await asyncio.sleep(0)
+        await following
+    return iterations
 
 
 @pytest.mark.parametrize(
@@ -57,3 +62,7 @@ async def test_on_request_any_containers_writes_are_joined_to_lines_of_limited_l
     assert capsys.readouterr().err.splitlines() == [
         f"a/a/main | {each}" for each in ("ab", "c" * MAX_LINE, "d")
     ]
+
+
+async def test_a_long_log_is_copied_in_batches():
+    assert await follow("command", "oci") < await follow("command", "oci", *[b"line\n"] * 500) < 50

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kube import Cluster
 from kube.api.types.core_v1 import Pod, Probe
+from kube.client.event_broadcaster import SourceEventRecorder
 from kube.cri.interface import NO_STATUS, ContainerState, ContainerStatus, PodStatus
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
@@ -110,7 +111,13 @@ async def helper(warnings):
 
 
 @pytest.mark.parametrize(
-    ("status", "grace", "runs"), [(RUNNING, 600, True), (RUNNING, 0, False), (FAILED, 600, False)]
+    ("status", "grace", "runs"),
+    [
+        (RUNNING, 600, True),
+        (RUNNING, 0, False),
+        (FAILED, 600, False),
+        (replace(RUNNING, name="unknown"), 600, False),
+    ],
 )
 async def test_a_pre_stop_hook_needs_a_running_container_and_a_grace_period(
     helper, warnings, status, grace, runs
@@ -143,3 +150,25 @@ async def test_a_pod_without_programs_gets_no_directory(tmp_path):
     async with Cluster(data_dir=tmp_path, programs={"other": idle}, manifests=pod) as cluster:
         await cluster.client.wait_for("pod/web")
         assert not list(tmp_path.glob("nodes/program_pods/*"))
+
+
+@pytest.mark.parametrize("lifecycle", [None, {"postStart": FAIL}])
+async def test_a_container_without_a_pre_stop_hook_keeps_its_grace_period(helper, warnings, lifecycle):
+    pod = msgspec.convert(build_pod(lifecycle=lifecycle), Pod)
+    assert (await helper.pre_stop(pod, NO_STATUS, RUNNING, 600), warnings) == (0, [])
+
+
+@simulate(programs={"web": idle})
+async def test_a_failed_post_start_hook_ends_a_containers_first_run(kube_cluster):
+    await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}, lifecycle={"postStart": FAIL}))
+    await kube_cluster.client.wait_for("pod/web", "Failed", timeout=10)
+
+
+@simulate(programs={"web": lambda _: asyncio.sleep(10)})
+async def test_the_status_of_a_running_pod_does_not_wait_for_its_events(kube_cluster, monkeypatch):
+    client = kube_cluster.client
+    await client.apply(build_pod())
+    await client.wait_for("pod/web")
+    await asyncio.sleep(1)
+    monkeypatch.setattr(SourceEventRecorder, "give_head_start", lambda *_: asyncio.sleep(600))
+    await client.wait_for("pod/web", lambda pod: pod.status.container_statuses[0].restart_count, timeout=30)

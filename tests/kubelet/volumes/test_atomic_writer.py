@@ -2,10 +2,12 @@
 
 import errno
 import os
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
+from types import SimpleNamespace
 
 import pytest
 
+from kube.kubelet.volumes import atomic_writer
 from kube.kubelet.volumes.atomic_writer import FileProjection, Files, write_files
 from tests.platforms import needs
 
@@ -93,3 +95,15 @@ def test_a_file_system_that_ignores_case_takes_distinct_names(tmp_path: Path, mo
     assert write_files(Path(), files(a="1", B="2"), NOW)
     with pytest.raises(ValueError, match="ignores case"):
         write_files(Path(), files(a="1", A="2"), NOW)
+
+
+def test_windows_gets_plain_files_even_if_it_allows_symlinks(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(atomic_writer, "os", SimpleNamespace(**vars(os) | {"name": "nt"}))
+    write_files(tmp_path, files(a="1"), NOW)
+    assert list(tmp_path.iterdir()) == [tmp_path / "a"]
+
+
+def test_on_windows_a_path_with_a_drive_is_refused(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(atomic_writer, "Path", PureWindowsPath)
+    with pytest.raises(ValueError, match="must stay inside"):
+        write_files(tmp_path, {"C:a": FileProjection(b"", 0o644)}, NOW)

@@ -2,6 +2,8 @@
 
 import asyncio
 import sys
+from io import BytesIO
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +14,7 @@ import socket
 
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.conntrack import NETLINK_NETFILTER, delete_stale_udp_flows
+from kube.proxy.nftables import session
 from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.proxier import ProxierError
 from kube.proxy.settings import ProxierSettings
@@ -133,3 +136,22 @@ async def test_tcp_services_need_one_helper_process_and_no_conntrack(proxy, node
     await proxy.proxier.aclose()
     assert IP not in node.run("nft", "list", "ruleset")
     monkeypatch.undo()
+
+
+async def test_flows_are_searched_on_one_socket_and_only_at_the_services_addresses(
+    proxy, monkeypatch
+) -> None:
+    search = Mock(wraps=delete_stale_udp_flows)
+    monkeypatch.setattr("kube.proxy.nftables.proxier.delete_stale_udp_flows", search)
+    endpoints = endpoint_slice(here("10.244.0.2"), ports=(("", "UDP", 8080),))
+    for node_port in (0, 30054):
+        await proxy.set(service(ports=(("", "UDP", 54, node_port),)), endpoints)
+    (first, _, internal), (second, _, external) = (each.args for each in search.call_args_list)
+    assert first is second
+    assert (list(internal), list(external)) == ([(IP, 54)], [(IP, 54), ("", 30054)])
+
+
+def test_the_helper_exits_with_a_message_if_the_library_has_no_context(monkeypatch) -> None:
+    monkeypatch.setattr("ctypes.CDLL", lambda _: Mock(nft_ctx_new=lambda _: None))
+    with pytest.raises(SystemExit, match="can't reach the kernel"):
+        session.main(BytesIO(), BytesIO())

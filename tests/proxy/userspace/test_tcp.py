@@ -124,3 +124,12 @@ async def test_no_further_endpoint_is_tried_after_one_has_served_the_client(link
             writer.close()
         await asyncio.gather(*tasks.running())
     assert list(endpoints) == [link.endpoint]
+
+
+async def test_a_silent_client_sends_no_packet_through_a_fault(link):
+    packets = []
+    link.connection.delay_by(lambda: packets.append(None) or 0)
+    _, writer = await link.forward()
+    writer.write(b"a")
+    assert await link.reader.read(1) == b"a"
+    assert len(packets) == 1

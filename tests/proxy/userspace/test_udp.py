@@ -90,3 +90,11 @@ async def test_packets_without_an_endpoint_are_dropped(world):
     world.endpoints.clear()
     await world.send(A)
     assert world.sockets == []
+
+
+async def test_a_reply_is_dropped_while_the_listener_has_no_socket(world):
+    world.listener.send_to_client(b"early", world.endpoints[0])
+    await world.listener.listen(socket.socket(type=socket.SOCK_DGRAM), ("127.0.0.1", 0))
+    world.listener.send_to_client(b"reply", world.endpoints[0])
+    await until(lambda: world.received)
+    assert world.received == [b"reply"]

@@ -1,10 +1,12 @@
 """Which address a name has, how long a lookup waits for it, and how long its listener lives."""
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 
 from kube.actors.network.service_listeners import network
-from kube.actors.network.service_listeners.view import KINDS
+from kube.actors.network.service_listeners.view import KINDS, ClusterView
 from kube.actors.object_changes import ObjectChanged
 from kube.api.types.core_v1 import Service
 from tests.actors.network.service_listeners.world import (
@@ -13,6 +15,8 @@ from tests.actors.network.service_listeners.world import (
     WEB_IP,
     is_bound,
     is_waiting,
+    node,
+    pod,
     service,
 )
 from tests.store.waiting import until
@@ -135,3 +139,26 @@ async def test_a_removed_pod_and_a_stopped_cluster_open_no_port(world):
     for call in (world.network.ensure_watching, lambda: directory.link_port("web", 80)):
         with pytest.raises(RuntimeError, match="the cluster is not running"):
             call()
+
+
+@pytest.mark.parametrize("url", ["", "https://127.0.0.1", "https://:6443"])
+async def test_the_api_server_has_an_address_only_with_a_host_and_a_port(world, url):
+    world.api_url = url
+    world.put(service(443, name="kubernetes"))
+    with pytest.raises(LookupError, match="the API server has no address"):
+        await world.look_up(None, "kubernetes", 443)
+
+
+async def test_a_pods_own_port_does_not_lead_to_another_clients_listener_with_that_number(world):
+    port = world.network.publish_node_port(30080, 0)
+    _, own = await world.look_up(world.start_pod("a", ports=[port]), "127.0.0.1", port)
+    assert own != port
+
+
+async def test_changes_of_pods_and_nodes_wake_no_lookup():
+    view, answers = ClusterView({}), [True, False]
+    waiting = asyncio.create_task(view.changes.wait_until(answers.pop))
+    for each in (pod("a"), node("a"), service()):
+        assert await is_waiting(waiting)
+        view.apply(type(each), None, each)
+    await waiting

@@ -1,13 +1,17 @@
 """A fault that would miss traffic raises an error, and no other fault does."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from kube.actors.network.service_listeners import network
+from kube.actors.network.service_listeners.faults import Flow
+from kube.actors.network.service_listeners.view import HOST_PROGRAM
 from kube.cri.programs.running import ProgramPod
 from tests.actors.network.service_listeners.world import ENDPOINTS, WEB_IP, World, node, pod, service
 from tests.cri.programs.workloads import ask_name
+from tests.proxy.calls import count_calls
 
 
 @pytest.mark.parametrize(
@@ -15,6 +19,7 @@ from tests.cri.programs.workloads import ask_name
     [
         (["pod/web"], TypeError, "is a string, not a list"),
         ("app in (db)", ValueError, "only simulated pods"),
+        ("app=absent", ValueError, "no pod has the labels"),
         ("pod/far", RuntimeError, "the pod far is on joined"),
         ("pod/gone", ValueError, "there is no pod"),
         ("node/gone", ValueError, "there is no node 'gone'"),
@@ -60,3 +65,23 @@ async def test_a_shared_listener_is_an_obstacle_once_its_clients_use_it(world, m
     with world.fault("pod/c", seconds=0.001) as beside, world.fault("pod/web", seconds=0.001) as between:
         assert await ask_name(shared) == "web"
     assert between.hits > beside.hits == 0
+
+
+async def test_a_connection_is_delayed_only_from_a_fault_until_it_leaves_its_endpoint(world):
+    faults, delays = world.network.faults, []
+    connection = Mock(delay_by=delays.append)
+    faults.track(connection, Flow(frozenset({HOST_PROGRAM}), world.start_pod("web")))
+    assert delays == []
+    with world.fault("pod/web", seconds=3):
+        (get_delay,) = delays
+        assert get_delay() == 3
+        faults.forget(connection)
+        assert get_delay() == 0
+
+
+async def test_without_a_fault_direct_clients_add_no_work_to_a_pods_change(world, ports):
+    world.put(service(ports[0]), pod("other"))
+    before = count_calls(world.put, pod("other"))
+    assert world.network.reserve_fixed_port(world.start_pod("web"), ports[0])
+    await world.link_host(world.start_pod("a"))
+    assert count_calls(world.put, pod("other")) <= before

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from unittest.mock import Mock
 
 import pytest
 
@@ -112,3 +113,17 @@ async def test_a_held_port_serves_only_the_names_of_its_pod(world, ports):
     await world.network.aclose()
     world.network.remove_pod(web)
     assert not is_bound(("127.0.0.1", ports[0]))
+
+
+async def test_a_held_port_without_clients_is_not_polled(world, ports):
+    before = asyncio.all_tasks()
+    assert world.network.reserve_fixed_port(world.start_pod("web"), ports[0])
+    assert asyncio.all_tasks() <= before
+
+
+@needs.proc
+async def test_a_new_client_does_not_try_to_bind_the_addresses_of_earlier_ones(world, ports, monkeypatch):
+    monkeypatch.setattr(socket, "create_server", bind := Mock(wraps=socket.create_server))
+    world.put(service(ports[0]))
+    addresses = [(await world.link_host(world.start_pod(name)), ports[0]) for name in "abc"]
+    assert [each.args[0] for each in bind.call_args_list] == addresses

@@ -2,6 +2,8 @@
 
 import pytest
 
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs import running
 from tests.actors.network.service_listeners.world import (
     ENDPOINTS,
     WEB_IP,
@@ -84,3 +86,17 @@ async def test_among_pods_with_one_ip_a_connection_reaches_the_one_that_listens(
     address = await world.look_up(None)
     assert [await ask_name(address) for _ in range(3)] == ["web"] * 3
     assert list_reasons(caplog) == []
+
+
+@pytest.mark.parametrize(("is_listening", "count"), [(False, 3), (True, 1)])
+async def test_each_connection_scans_the_hosts_processes_once_until_the_port_is_found(
+    world, monkeypatch, is_listening, count
+):
+    scans, web = [], world.start_pod("web", WEB_IP)
+    monkeypatch.setattr(running, "is_session_listening", lambda *each: scans.append(each) or is_listening)
+    await world.serve(web)
+    web.programs["main"] = running.ContainerProcessOrTask(ContainerConfig("main", "web", ""), None, None)
+    web.programs["main"].adopt_process_session(1 << 30)
+    address = await world.look_up(None, WEB_IP, web.target[1])
+    assert [await ask_name(address) for _ in range(3)] == ["web"] * 3
+    assert len(scans) == count

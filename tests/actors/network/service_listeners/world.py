@@ -67,10 +67,11 @@ class World(AsyncExitStack):
     def __init__(self):
         super().__init__()
         self.real_nodes = []
+        self.api_url = "https://127.0.0.1:6443"
         components = SimpleNamespace(spawn=lambda *_, **__: None)
         system = SimpleNamespace(clock=FakeClock(), rng=SeededRandom(1), components=components)
         nodes = LocalNodes({"here"}, RealNodeNetworkAccess(lambda: self.real_nodes), "program".__eq__)
-        self.network = LoopbackServiceNetwork(system, None, nodes, lambda: "https://127.0.0.1:6443")
+        self.network = LoopbackServiceNetwork(system, None, nodes, lambda: self.api_url)
         self.push_async_callback(self.network.aclose)
         self._objects = {}
         self.put(namespace("default"), node("here"))
