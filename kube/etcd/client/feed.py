@@ -144,7 +144,7 @@ class WatchEventFeed:
         """Does nothing if the watch was already removed."""
         if subscription in self._all:
             del self._all[subscription]
-            self._waiting.pop(subscription, None)
+            self._clear_progress_request(subscription)
             if subscription.joined:
                 self._index.remove(subscription.key, subscription.range_end, subscription)
 
