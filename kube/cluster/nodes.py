@@ -243,9 +243,9 @@ class ClusterNodes:
         return list(self.cloud.iter_autoscaled_configs(await self._list_with_retry(Node)))
 
     def launch_autoscaled_nodes(self, configs: Iterable[KubeletConfig]) -> None:
-        if self.cloud is not None:
-            for config in configs:
-                self.cloud.launch_machine(config, 0.0)
+        for config in configs:
+            assert self.cloud is not None, "only a cloud has autoscaled nodes"
+            self.cloud.launch_machine(config, 0.0)
 
     def allocate_initial_pod_cidrs(self) -> Iterator[str]:
         """Yields a pod CIDR for each initial node of a new cluster, as the nodeipam controller would. The

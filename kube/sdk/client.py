@@ -1153,7 +1153,7 @@ class Client(TypedClient):
         obj = await wait_for_time_to_convert(obj, self)
         warnings: list[str] = []
         body, unknown, tree = None, None, None
-        if type(obj) is not dict and models.is_kubernetes_client_model(obj):
+        if models.is_kubernetes_client_model(obj):
             obj = models.to_manifest(obj)
         if type(obj) is Secret:
             mistakes.warn_of_str_in_secret_data(obj)

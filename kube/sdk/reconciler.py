@@ -256,7 +256,8 @@ class FunctionReconciler:
         namespace. The rest of this call can then read and write it.
         """
         plan = self.plan
-        if not plan.finalizers or plan.cls is None:
+        assert plan.cls is not None
+        if not plan.finalizers:
             return None
         stored: Any = await client.get(plan.resource, name, namespace=namespace, missing_ok=True)
         if stored is None or stored.metadata.deletion_timestamp is None:

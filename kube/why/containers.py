@@ -179,10 +179,9 @@ def _explain_waiting_container(
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
     advice = _missing_object_advice(said) or _ADVICE_BY_WAITING_REASON.get(reason, "")
-    is_pull_failure = reason in ("ErrImagePull", "ImagePullBackOff")
-    if is_pull_failure and NO_PROGRAM in said:  # no registry was asked
+    if NO_PROGRAM in said:  # no registry was asked
         return Finding(reason, text)
-    if is_pull_failure and container.image_pull_policy == "Always":
+    if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
         if _node_has_image(evidence, container.image):
             text += (
                 " The node has the image, but imagePullPolicy: Always asks the registry at each start. That is the"

@@ -146,7 +146,7 @@ class EndpointPool:
         for _ in self._all:
             endpoint = self._all[self._turn]
             self._turn = (self._turn + 1) % len(self._all)
-            if not endpoint.failures or endpoint.retry_at <= self._clock.monotonic():
+            if endpoint.retry_at <= self._clock.monotonic():
                 if endpoint.is_connected:
                     return endpoint
                 self._start_connecting(endpoint)

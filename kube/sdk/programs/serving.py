@@ -135,7 +135,7 @@ async def _serve_asgi(
                 raise
         except Exception:
             # An application without a lifespan raises an exception, and reports no failure.
-            if scope["type"] != "lifespan" or server.lifespan.startup_failed or server.started:
+            if server.lifespan.startup_failed or server.started:
                 logger.exception("the application has raised an exception")
             if scope["type"] != "http":
                 raise

@@ -128,16 +128,15 @@ class Reviewer:
             raise TypeError(f"default has to return the {obj.kind}, but returned {type(result).__name__}")
         new = to_dict(result) if unfit_old is None else codec.to_tree(result)
         merged = merge_changes(stored, seen, new, codec.inspect_class(cls) if cls else AnyType())
-        if stored is not sent:
-            before, after = [await self._convert(cls, each, sent["apiVersion"]) for each in (stored, merged)]
-            merged = merge_changes(sent, before, after, AnyType())
+        before, after = [await self._convert(cls, each, sent["apiVersion"]) for each in (stored, merged)]
+        merged = merge_changes(sent, before, after, AnyType())
         if patch := _build_json_patch(sent, merged):
             return {"allowed": True, "patchType": "JSONPatch", "patch": serializer.encode(patch)}
         return {"allowed": True}
 
     async def _convert(self, cls: type | None, tree: Tree, api_version: str = "") -> Tree:
         """Converts an object of the kind of ``cls``, by default to that version."""
-        if cls is None or cls not in self._conversions:
+        if cls not in self._conversions:
             return tree
         wanted = api_version or get_api_version_and_kind(cls)[0]
         return tree if tree["apiVersion"] == wanted else await convert(self._conversions[cls], tree, wanted)
@@ -153,12 +152,13 @@ class Reviewer:
         try:
             return self._decode(route, tree)
         except InvalidError as error:  # a rejection would keep anyone from correcting the object
-            if cls := get_user_class(route.kind):
-                decoder = UncheckedDecoder()
-                with suppress(TypeError, ValueError):  # from __post_init__
-                    old = decoder.decode(cls, tree)
-                    if not any(each.has_wrong_type for each in decoder.misfits):
-                        return old
+            cls = get_user_class(route.kind)
+            assert cls is not None, "other kinds raise DecodeError"
+            decoder = UncheckedDecoder()
+            with suppress(TypeError, ValueError):  # from __post_init__
+                old = decoder.decode(cls, tree)
+                if not any(each.has_wrong_type for each in decoder.misfits):
+                    return old
             _LOG.warning("the stored object does not fit its class, so old is None", error=str(error))
             return None
 

@@ -76,6 +76,7 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
     application.router.add_post("/{path:.*}", handle)
     runner = web.AppRunner(application, access_log=None, shutdown_timeout=_SHUTDOWN_SECONDS)
     await runner.setup()
+    assert runner.server is not None
     host, port = address
     try:
         try:
@@ -85,7 +86,7 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
         yield
     finally:
         is_stopping = True
-        if runner.server is not None and runner.server.connections:
+        if runner.server.connections:
             await asyncio.sleep(_DRAIN_SECONDS)
         await runner.cleanup()
         await reviewer.aclose()
