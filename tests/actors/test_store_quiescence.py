@@ -7,14 +7,17 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from kube import open_store
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember, start_store_member_actors
 from kube.base.clock import LoopClock
 from kube.simulation.loop import VirtualTimeLoop, run
+from kube.store import Put, Txn
 from kube.store.config import StoreConfig
 from kube.store.errors import RequestTimeoutError
 from kube.store.local import LocalStore
 from kube.store.replicas import CATCH_UP_SECONDS
+from tests.cluster.harness import on_virtual_time
 
 Scenario = Callable[[ActorSystem, LocalStore], Awaitable[None]]
 
@@ -142,3 +145,13 @@ def test_a_compaction_reaches_every_member_before_the_store_rests() -> None:
         await asyncio.wait_for(store.defragment(), CATCH_UP_SECONDS / 2)
 
     simulated(3, scenario)
+
+
+@on_virtual_time
+async def test_a_store_in_memory_closes_without_finishing_its_compaction() -> None:
+    async with open_store() as store:
+        for _ in range(100):
+            written = await store.txn(Txn((), tuple(Put(b"%d" % key, b"") for key in range(100))))
+        await store.compact(written.revision)
+        began = asyncio.get_running_loop().time()
+    assert asyncio.get_running_loop().time() - began < 0.005

@@ -16,6 +16,8 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.acceptor import ConnectionAcceptor, _accept, _AlertingContext
 from kube.base.chance import SeededRandom
 from kube.base.process.descriptors import are_file_descriptors_scarce
+from tests.logs import list_problems
+from tests.store.waiting import until
 
 AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
 PAIR = AUTHORITY.issue_server_cert(time.time(), ["127.0.0.1"])
@@ -316,17 +318,20 @@ async def test_a_burst_of_handshakes_is_spread_over_iterations_of_the_loop(monke
                 assert len(begun) - before <= 8
 
 
-def test_an_accept_of_windows_that_fails_during_its_cancellation_is_still_cancelled():
+@pytest.mark.parametrize("has_failed", [True, False])
+def test_a_cancelled_accept_of_windows_raises_only_its_cancellation(has_failed):
     async def main(listener):
         loop = asyncio.get_running_loop()
         accepting = loop.create_future()
         loop._proactor = SimpleNamespace(accept=lambda _: accepting)
         task = asyncio.create_task(_accept(listener))
         await asyncio.sleep(0)
-        accepting.set_exception(ConnectionResetError())
+        if has_failed:
+            accepting.set_exception(ConnectionResetError())
         task.cancel()
-        with pytest.raises(asyncio.CancelledError):
+        with pytest.raises(asyncio.CancelledError) as raised:
             await task
+        assert not isinstance(raised.value.__context__, asyncio.CancelledError)
 
     with (
         socket.create_server(("127.0.0.1", 0)) as listener,
@@ -334,3 +339,10 @@ def test_an_accept_of_windows_that_fails_during_its_cancellation_is_still_cancel
     ):
         listener.setblocking(False)
         runner.run(main(listener))
+
+
+async def test_a_listener_that_was_closed_from_outside_is_reported_and_not_tried_again(caplog):
+    async with Listening(False) as listening:
+        listening.acceptor.listening_sockets[0].close()
+        await until(lambda: list_problems(caplog.records))
+    assert "trying again" not in caplog.text

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import pytest
 
 from kube.base.recent_output import RecentOutput
-from kube.base.terminal import BackgroundStderr
+from kube.base.terminal import BackgroundStderr, to_printable
+from tests.base.calls import count_calls
 
 
 def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):
@@ -44,3 +45,7 @@ def test_only_the_containers_that_wrote_last_are_remembered():
     for number in range(20):
         output.add(f"c{number}", b"\x1b[H\n")
     assert output.format().splitlines() == [rf"c{number} | \x1b[H" for number in range(8, 20)]
+
+
+def test_a_printable_line_is_not_escaped_character_by_character():
+    assert count_calls(to_printable, b"a" * 1000) == count_calls(to_printable, b"a" * 10)

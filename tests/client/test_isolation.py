@@ -1,6 +1,7 @@
 """Objects are copied between a program and the cluster in its process."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 from memory_api import MemoryApi
@@ -15,7 +16,7 @@ from kube.client.interface import Patch, Request
 from kube.client.isolation import CopyingTransport, wait_for_time_to_convert
 from kube.sdk.client import Client
 from kube.sdk.sources import read_objects
-from tests.cluster.harness import on_virtual_time
+from tests.cluster.harness import create_cluster, on_virtual_time
 from tests.sdk.sites import Site, SiteSpec, site
 
 
@@ -125,3 +126,13 @@ async def test_a_request_that_its_program_cannot_change_is_not_copied(api, field
     request = Request(resource=api.row(api.put(pod())), namespace="default", name="a", **fields)
     await CopyingTransport(api.transport()).call(request)
     assert api.requests[0] is request
+
+
+@on_virtual_time
+async def test_an_apply_waits_for_its_whole_source_and_not_again_for_each_object(monkeypatch):
+    wait = Mock(wraps=wait_for_time_to_convert)
+    source = "{apiVersion: v1, kind: Secret, metadata: {name: a}}"
+    async with create_cluster(nodes=0) as cluster:
+        monkeypatch.setattr("kube.sdk.client.wait_for_time_to_convert", wait)
+        await cluster.client.apply(source)
+    assert [each.args[0] for each in wait.mock_calls] == [source]

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import aclosing, nullcontext
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,6 +12,8 @@ from kube.base.clock import LoopClock
 from kube.base.process.pids import unique_process_id
 from kube.cluster.config import default_node_config
 from kube.cluster.control_planes import (
+    CONTROL_PLANES_KEY,
+    DIRECTORY_PLACE_PREFIX,
     IN_STORE_PROCESS,
     NODE_KEY_PREFIX,
     ControlPlaneRegistration,
@@ -205,3 +208,16 @@ async def test_an_added_node_leaves_its_address_to_a_configured_one():
         records = open_records(store, owns_store=True, configs=[default_node_config(0)])
         await records.record_added(KubeletConfig(node_name="added", node_ip=default_node_config(0).node_ip))
         assert [each.node_ip for each in await records.load_added()] == [default_node_config(1).node_ip]
+
+
+@pytest.mark.parametrize(("names", "keys"), [([], []), (["free"], [CONTROL_PLANES_KEY])])
+@on_virtual_time
+async def test_an_undisputed_claim_reads_at_most_the_registry(names, keys):
+    async with open_virtual_store() as store:
+        await register(store, "peer", f"{DIRECTORY_PLACE_PREFIX}1")
+        own = Registration(
+            identity="own", configs=(), owns_store=False, registry=await register(store, "own")
+        )
+        store.range = Mock(wraps=store.range)
+        await own.claim_nodes([KubeletConfig(node_name=name) for name in names])
+        assert [each.args[0] for each in store.range.mock_calls] == keys

@@ -1,11 +1,13 @@
 """Nodes that are added, killed, restored and taken over."""
 
 import asyncio
+from unittest.mock import Mock
 
 import pytest
 
 from kube import Cluster, ConfigurationError, KubeletConfig
 from kube.api.types.apps_v1 import ReplicaSet
+from kube.cluster.control_planes import NODE_KEY_PREFIX
 from kube.cluster.node_owner import OWNER, SILENCE_SECONDS, describe_owner
 from kube.cluster.out_of_service import take_out_of_service
 from kube.simulation import NodeGroup
@@ -132,3 +134,13 @@ async def test_an_eviction_waits_for_the_new_status_although_the_process_was_hel
     loop.call_at(60.1, api.put, workload)
     await take_out_of_service(client, "n")
     assert loop.time() == pytest.approx(60.1, abs=0.02)
+
+
+@on_virtual_time
+async def test_all_killed_nodes_share_one_watch_of_the_store():
+    async with create_cluster(nodes=2) as cluster:
+        watch = cluster.store.watch = Mock(wraps=cluster.store.watch)
+        for name in tuple(cluster.nodes):
+            await cluster.kill_node(name)
+            await cluster.client.delete("node", name)
+        assert [each.args[0] for each in watch.mock_calls].count(NODE_KEY_PREFIX) == 1

@@ -3,9 +3,12 @@
 import asyncio
 from functools import partial
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
+from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.cluster.control_planes import CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
 from kube.cluster.peers import PeerMonitor
 from kube.cluster.restart import RestartCleanup
 from tests.cluster.harness import (
@@ -17,6 +20,8 @@ from tests.cluster.harness import (
     open_virtual_store,
 )
 from tests.cluster.test_control_planes import register
+
+BARE = {"controllers": ["nodeipam"], "scheduler": False, "replicas": 1}
 
 
 @on_virtual_time
@@ -55,3 +60,22 @@ async def test_a_node_that_is_taken_back_while_another_one_stops_keeps_running()
         tasks.start(monitor.run(LoopClock(EPOCH)), name="peers")
         await asyncio.sleep(5)
     assert running == {"node-1"}
+
+
+async def test_a_cluster_on_a_private_directory_records_nothing_for_peers(tmp_path):
+    for _ in range(2):
+        async with Cluster(**BARE, data_dir=tmp_path, manifests=build_node("other")) as cluster:
+            registered = await cluster.store.get(CONTROL_PLANES_KEY)
+            await cluster.kill_node("node-0")
+            assert await cluster.store.get(CONTROL_PLANES_KEY) == registered
+
+
+async def test_a_control_plane_whose_store_stops_with_it_does_not_announce_its_stop(monkeypatch):
+    """The request would go to members that have stopped already."""
+    monkeypatch.setattr(ControlPlaneRegistry, "mark_stopped", mark_stopped := AsyncMock())
+    nodes = []
+    async with Cluster(**BARE, etcd_listen=("127.0.0.1", 0)) as cluster:
+        await register(cluster.store, "peer")
+        await cluster.store.watch(NODE_KEY_PREFIX, prefix=True, sink=lambda batch: nodes.extend(batch.events))
+    mark_stopped.assert_not_called()
+    assert not any(b"Unknown" in each.kv.value for each in nodes)

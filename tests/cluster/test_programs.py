@@ -6,11 +6,13 @@ import pytest
 
 from kube import ApiError, Cluster, ImageRule, open_store
 from kube.client.interface import Request
+from kube.client.kubeconfig import kubeconfig
 from kube.cluster.pod_backend import PodBackend
-from kube.cri.interface import RuntimeUnavailableError
+from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeUnavailableError
 from tests.cluster.harness import build_running_pod, create_cluster, on_virtual_time, open_virtual_store
-from tests.cri.programs.workloads import idle
+from tests.cri.programs.workloads import build_pod, idle
 from tests.integration.shared_store.database import Database, build_database
+from tests.platforms import needs
 
 BARE = {"controllers": (), "scheduler": False, "replicas": 1}
 PROGRAMS = {"web": idle}
@@ -52,6 +54,13 @@ async def test_only_a_cluster_that_other_processes_can_join_watches_for_them(set
         } == expected
         assert bool(cluster.system.lookup("/service-routes")) == ("programs" in settings)
         assert await cluster.store.get(RECORDED) is None
+        assert len(await cluster.client.list("runtimeclasses")) == ("program-limits" in expected)
+
+
+@needs.namespaces
+async def test_programs_on_real_nodes_have_no_limits_to_report():
+    async with Cluster(**BARE, nodes=0, runtime="process", programs=PROGRAMS, listen=LISTEN) as cluster:
+        assert cluster.system.lookup("/program-limits") is None
 
 
 @pytest.mark.parametrize("port", ["0:30080/udp", "0:node-0:30080"])
@@ -103,3 +112,28 @@ async def test_a_start_without_programs_leaves_their_volumes_alone(tmp_path):
     (tmp_path / "nodes/persistent_volumes").mkdir(parents=True)
     async with Cluster(**BARE, data_dir=tmp_path) as cluster:
         assert cluster.system.lookup("/program-volume-reclaimer") is None
+
+
+@on_virtual_time
+async def test_a_node_does_not_simulate_an_image_for_which_a_later_peer_has_a_program():
+    async with (
+        open_virtual_store() as store,
+        create_cluster(store=store, controllers=["*"]) as cluster,
+        create_cluster(store=store, nodes=0, programs=PROGRAMS),
+    ):
+        await cluster.client.create(build_pod(spec={"nodeName": "node-0"}))
+        await cluster.client.wait_for("pod/web", lambda pod: "needs a program" in str(pod.status))
+        assert await store.get(RECORDED) == b""
+
+
+async def test_a_coroutine_that_a_real_node_starts_connects_over_https(tmp_path):
+    async def count_nodes(pod):
+        return 10 + len(await pod.client.list("nodes"))
+
+    async with Cluster(**BARE, programs={"web": count_nodes}, listen=LISTEN) as cluster:
+        kubeconfig.write(tmp_path / "config", cluster.kubeconfig())
+        runner, exits = cluster.nodes["node-0"].nodes.programs, asyncio.Queue()
+        rule = ImageRule(image="web", run=count_nodes, environment={"KUBECONFIG": str(tmp_path / "config")})
+        sandbox = PodSandboxConfig("web", "uid", "default")
+        await runner.start(rule, sandbox, ContainerConfig("web", "web", "web"), exits.put_nowait)
+        assert await exits.get() == 11

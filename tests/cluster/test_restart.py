@@ -217,3 +217,15 @@ async def test_a_peer_is_not_retired_after_it_has_returned(is_absent):
     api, client = create_api(SIMULATED)
     await RestartCleanup(client, CONTROLLERS, 0, lambda: None, may_write).retire(["n"], evict=False)
     assert list_writes(api) == (RETIRED if is_absent else set())
+
+
+@on_virtual_time
+async def test_the_absence_of_a_peer_is_confirmed_only_before_writes():
+    async def may_write():
+        writes.append(list_writes(api))
+        return True
+
+    writes = []
+    api, client = create_api(SIMULATED)
+    await RestartCleanup(client, CONTROLLERS, 0, lambda: None, may_write).retire(["n"], evict=False)
+    assert all([*writes[1:], list_writes(api)])

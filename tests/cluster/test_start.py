@@ -34,3 +34,28 @@ async def test_a_cluster_that_has_not_started_has_no_client_but_can_be_stopped()
         with pytest.raises(RuntimeError, match="not running"):
             await cluster.client.list("pods")
         await cluster.stop()
+
+
+@on_virtual_time
+async def test_only_a_store_with_data_is_searched_for_the_volumes_of_an_earlier_run():
+    async with open_virtual_store() as store:
+        for has_data in (False, True):
+            cluster, requests = create_cluster(store=store, nodes=0), []
+            cluster.loopback.interceptor.listeners.append(requests.append)
+            async with cluster:
+                assert any(each.resource == "persistentvolumes" for each in requests) == has_data
+
+
+@on_virtual_time
+async def test_the_timeout_of_a_first_start_names_the_node_that_is_late():
+    cluster = create_cluster(nodes=2)
+    call = cluster.loopback.call
+
+    async def hang_for_one_node(request, *arguments):
+        if request.verb == "create" and request.body.metadata.name == "node-1":
+            await asyncio.Event().wait()
+        return await call(request, *arguments)
+
+    cluster.loopback.call = hang_for_one_node
+    with pytest.raises(TimeoutError, match="node node-1 is not registered"):
+        await cluster.start()

@@ -120,3 +120,8 @@ async def test_a_read_is_not_taken_for_a_write_of_the_call():
     await client.create(Secret(metadata=ObjectMeta(name="a")))
     await client.get(Secret, "a")
     assert [each.request.verb for each in (*history.creations, *history.writes)] == ["create"]
+
+
+def test_the_keys_of_a_change_are_not_copied_while_no_loop_is_suspected():
+    keys = iter(["default/a"])
+    assert HotLoopDetector("sites").record_change(keys, None, site()) is keys

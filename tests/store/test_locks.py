@@ -103,3 +103,12 @@ async def test_a_program_that_cancels_all_other_tasks_can_finish_its_block():
             await asyncio.sleep(1)
             await store.put(b"k", b"", lease.id)
         assert await store.get(b"k") is None
+
+
+@on_virtual_time
+async def test_a_cancelled_grant_keeps_the_reason_of_its_cancellation():
+    async with open_virtual_store() as store:
+        store.grant = fail_with(asyncio.CancelledError("the program ends"))
+        with pytest.raises(asyncio.CancelledError, match="the program ends"):
+            async with store.lease():
+                pass

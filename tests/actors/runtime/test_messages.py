@@ -589,3 +589,19 @@ async def test_the_same_seed_gives_the_same_run():
     assert first == again
     assert len(set(first)) == 6, "not even a restart draws the same again"
     assert not set(first) & set(other)
+
+
+async def test_an_actor_cannot_ask_itself_after_the_end_of_a_time_slice_either(system):
+    class AskingItself(Actor):
+        async def receive(self, message):
+            try:
+                await ref.ask("again", timeout=60)
+            except AskCycleError:
+                refused.put_nowait(message)
+
+    ref, refused = system.spawn(AskingItself, name="actor"), asyncio.Queue()
+    numbers = list(range(MAX_MESSAGES_PER_TURN + 1))
+    for number in numbers:
+        ref.tell(number)
+    async with asyncio.timeout(60):
+        assert [await refused.get() for _ in numbers] == numbers

@@ -3,6 +3,8 @@
 import asyncio
 import gc
 
+import pytest
+
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
 from kube.base.concurrency.timers import Timer
@@ -57,3 +59,14 @@ async def test_an_actor_does_not_keep_its_cancelled_timers():
             await ref.ask("arm", timeout=60)
         kept = {id(each) for each in gc.get_objects() if type(each) is Timer}
         assert len(kept.intersection(cancelled)) < 100
+
+
+async def test_a_delay_that_is_not_a_number_is_refused(system):
+    class Delaying(Actor):
+        refusals = (ValueError,)
+
+        def receive(self, message):
+            self.context.after(message, 1)
+
+    with pytest.raises(ValueError, match="not nan"):
+        await system.spawn(Delaying, name="actor").ask(float("nan"), timeout=60)

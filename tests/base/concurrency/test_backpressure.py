@@ -12,6 +12,7 @@ from kube.base.concurrency.backpressure import (
     Backlog,
     Backpressure,
     PendingWrites,
+    get_backpressure,
 )
 from kube.base.concurrency.checkpoints import (
     MAX_PAUSE_ITERATIONS,
@@ -20,7 +21,9 @@ from kube.base.concurrency.checkpoints import (
     STUCK_AFTER_PAUSES,
 )
 from kube.simulation.loop import run
+from tests.base.calls import record_calls
 from tests.base.concurrency.test_checkpoints import iterations
+from tests.cluster.harness import on_virtual_time
 
 
 class Trial:
@@ -164,3 +167,17 @@ def test_reads_and_the_first_pod_sync_pass_a_backlog_without_waiting(trial):
 
 async def test_a_write_outside_of_a_cluster_is_only_awaited():
     assert await PendingWrites("pods").track(asyncio.sleep(0, "written"), 1) == "written"
+
+
+@on_virtual_time
+async def test_backpressure_adds_no_calls_to_a_write_within_the_limits():
+    async def write():
+        pass
+
+    counts, pending = [], PendingWrites("secrets")
+    for each in (get_backpressure(), None):
+        BACKPRESSURE.set(each)
+        with record_calls() as calls:
+            await pending.track(write(), 1)
+        counts.append(len(calls))
+    assert counts[0] == counts[1]

@@ -1,14 +1,18 @@
 """What ``kube up`` shows when its cluster is ready."""
 
 import asyncio
+import os
 import sys
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from click.testing import CliRunner
 
 from kube import open_store
-from kube.cli.up import process
+from kube.base.terminal import BackgroundStderr
+from kube.cli.main import kube
+from kube.cli.up import command, process
 from kube.cluster.names import NamedCluster
 from tests.platforms.home import set_home
 
@@ -53,3 +57,16 @@ async def test_a_cluster_without_an_application_names_only_its_store_and_kubecon
         ready, hint = (await up(is_terminal=False, store=store, data_dir=tmp_path / "data")).splitlines()
     assert ready.endswith("store: external)")
     assert ("--kubeconfig ~" in hint) == (sys.platform != "win32")
+
+
+@pytest.mark.parametrize("flags", [[], ["--print-logs"]])
+def test_the_log_may_drop_lines_only_if_it_shares_the_terminal_with_pods(flags, tmp_path, monkeypatch):
+    streams = []
+    set_home(monkeypatch, tmp_path)
+    monkeypatch.setattr(os, "environ", dict(os.environ))
+    monkeypatch.setattr(command, "gc", Mock())
+    monkeypatch.setattr(command, "exit_on_ctrl_c", Mock())
+    monkeypatch.setattr(command, "run", lambda cluster: cluster.close())
+    monkeypatch.setattr("kube.base.logging.configure", lambda stream, _: streams.append(stream))
+    done = CliRunner().invoke(kube, ["up", "--kubeconfig", str(tmp_path / "config"), *flags])
+    assert [isinstance(each, BackgroundStderr) for each in streams] == [bool(flags)], done.output

@@ -15,6 +15,7 @@ from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
 from kube.etcd.http2 import frames
 from kube.etcd.http2.frames import ErrorCode
 from kube.simulation.loop import run
+from tests.base.calls import count_calls
 
 HEADERS = Endpoint("etcd:2379", None).encode_headers("/Service/Method", "")
 OK = [(":status", "200")]
@@ -172,7 +173,7 @@ def test_a_timeout_retires_the_connection_only_if_it_was_silent(is_frozen):
 def test_a_quiet_stream_lasts_as_long_as_pings_are_answered():
     async def main():
         peer = Peer()
-        call = peer.client.start_call(HEADERS, b"", is_streaming=True)
+        call, *_ = [peer.client.start_call(HEADERS, b"", is_streaming=True) for _ in range(20)]
         for _ in range(60):
             await asyncio.sleep(1)
             await peer.exchange()
@@ -268,3 +269,13 @@ async def test_the_frames_of_an_iteration_share_a_write_unless_the_connection_ha
 async def test_endless_headers_close_the_connection(peer):
     peer.client.data_received(frames.encode_frame(frames.CONTINUATION, 0, 1, bytes(1 << 14)) * 65)
     assert "the headers are too long" in peer.client.close_reason
+
+
+async def test_a_frame_costs_the_same_however_many_requests_wait_for_the_connections_window(peer):
+    counts = []
+    peer.client.start_call(HEADERS, bytes(frames.DEFAULT_WINDOW))
+    for waiting in (1, 50):
+        for _ in range(waiting):
+            peer.client.start_call(HEADERS, b"")
+        counts.append(count_calls(peer.client.data_received, frames.encode_window_update(1, 1)))
+    assert counts[0] == counts[1]

@@ -12,15 +12,23 @@ import pytest
 from kube.base.clock import LoopClock
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.endpoints import Endpoint
-from kube.etcd.client.errors import NOT_PROCESSED, ConnectionLostError, GrpcError, UnreachableError
+from kube.etcd.client.errors import (
+    NOT_PROCESSED,
+    ConnectionLostError,
+    GrpcError,
+    StoreReplacedError,
+    UnreachableError,
+)
 from kube.etcd.client.scopes import Scope, iter_shared_scopes
 from kube.etcd.client.store import Etcd3Store
+from kube.etcd.client.watches import FORCE_PROGRESS_DELAY
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.store import Put, Range, Txn
-from kube.store.errors import StoppedError, StoreError
+from kube.store.errors import CompactedError, StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END
 from kube.testing import serving_certificate
+from tests.base.calls import record_calls
 from tests.cluster.harness import EPOCH, on_virtual_time
 from tests.etcd.client.test_http2 import OK, Peer, framed
 
@@ -101,6 +109,11 @@ async def test_members_take_turns_except_for_one_that_has_just_failed(failure):
         for _ in range(6):
             await store.get(b"k")
         assert sorted(each[0] for each in etcd.calls) == list("abbbccc")
+        etcd.answers.clear()
+        await asyncio.sleep(30)
+        for _ in range(3):
+            await store.get(b"k")
+        assert sorted(each[0] for each in etcd.calls[-3:]) == list("abc")
 
 
 @on_virtual_time
@@ -250,3 +263,73 @@ async def test_tls_needs_no_client_certificate(tmp_path):
     async with connect("a", ca_file=str(tmp_path / "ca")) as (etcd, store):
         await store.get(b"k")
         assert [each.headers[b":scheme"] for each in etcd.members] == [b"https"]
+
+
+@on_virtual_time
+async def test_a_read_of_a_restored_etcd_fails_at_once():
+    async with connect("a") as (etcd, store), asyncio.timeout(0.5):
+        etcd.revision = 2
+        await store.get(b"k")
+        etcd.revision = 1
+        with pytest.raises(StoreReplacedError):
+            await store.get(b"k")
+
+
+@pytest.mark.parametrize("revision", [5, -5])
+@on_virtual_time
+async def test_a_refused_transaction_does_not_blame_its_read_of_the_current_revision(revision):
+    async with connect("a") as (etcd, store):
+        message = "etcdserver: mvcc: required revision has been compacted"
+        etcd.answers["a Txn"] = [("grpc-status", "11"), ("grpc-message", message)]
+        with pytest.raises(CompactedError) as raised:
+            await store.txn(Txn((), (Range(b"k"), Range(b"k", revision=revision))))
+        assert raised.value.revision == revision
+
+
+@on_virtual_time
+async def test_a_successful_optimistic_put_spends_nothing_on_the_inner_responses():
+    async with connect("a") as (etcd, store):
+        counts = []
+        for size in (1, 1, 100):  # the first call connects
+            etcd.answers["a Txn"] = {"succeeded": True, "responses": [{"response_put": {}}] * size}
+            with record_calls() as calls:
+                assert (await store.optimistic_put(b"k", b"", 0)).succeeded
+            counts.append(len(calls))
+        assert counts[2] < counts[1] + 50
+
+
+@asynccontextmanager
+async def wait_for_progress():
+    """Yields a watch at revision 1 that has asked to be notified of revision 3, and the list of its batches."""
+    async with connect("a", prefix=b"/app/") as (etcd, store):
+        batches = []
+        stream = await store.watch(b"k", sink=batches.append)
+        etcd.revision = 3
+        await store.current_revision()
+        etcd.calls.clear()
+        stream.request_progress()
+        await asyncio.sleep(FORCE_PROGRESS_DELAY / 2)
+        yield etcd, stream, batches
+
+
+@on_virtual_time
+async def test_a_stuck_watch_gets_its_progress_from_one_write():
+    async with wait_for_progress() as (etcd, _, batches):
+        await asyncio.sleep(FORCE_PROGRESS_DELAY)
+        etcd.watched.notify(etcd.request.key)
+        await asyncio.sleep(1)
+        assert (etcd.calls, [(each.revision, each.events) for each in batches]) == (["a Put"], [(3, ())])
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+@on_virtual_time
+async def test_a_watch_that_advances_or_is_cancelled_causes_no_write(is_cancelled):
+    async with wait_for_progress() as (etcd, stream, batches):
+        if is_cancelled:
+            stream.cancel()
+        else:
+            etcd.revision = 2
+            etcd.watched.notify(b"/app/k")
+        await asyncio.sleep(FORCE_PROGRESS_DELAY)
+        assert etcd.calls == []
+        assert [event.kv.key for each in batches for event in each.events] == ([] if is_cancelled else [b"k"])

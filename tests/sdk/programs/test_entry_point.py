@@ -1,13 +1,16 @@
 """What ``kube program`` makes of ``MODULE:NAME``."""
 
 import logging
+import os
 import signal
 import sys
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
-from kube.cri.programs.control import MOUNTS_VARIABLE
+from kube.cri.programs.control import CONTROL_VARIABLE, MOUNTS_VARIABLE
+from kube.sdk.programs import container
 from kube.sdk.programs.container import run_program
 from kube.sdk.programs.entry_point import load_entry_point
 
@@ -84,3 +87,21 @@ users: [{name: a, user: {}}]
     monkeypatch.setenv(MOUNTS_VARIABLE, "{}")
     with pytest.raises(SystemExit, match=r"^0$"):
         run_program("shop.py:connect", ())
+
+
+def test_a_sigterm_after_the_end_of_a_program_is_ignored():
+    with pytest.raises(SystemExit, match=r"^4$"):
+        run_program("shop.py:main()", ())
+    signal.raise_signal(signal.SIGTERM)
+
+
+@pytest.mark.parametrize("system", ["posix", "nt"])
+def test_only_on_windows_a_thread_asks_the_node_when_to_terminate(system, monkeypatch):
+    node, threading = Mock(call_blocking=lambda _: ("web", "default", "app", "")), Mock()
+    monkeypatch.setenv(CONTROL_VARIABLE, "key")
+    monkeypatch.setattr(container, "os", SimpleNamespace(name=system, environ=os.environ))
+    monkeypatch.setattr(container, "ControlClient", lambda _: node)
+    monkeypatch.setattr(container, "threading", threading)
+    with pytest.raises(SystemExit, match=r"^4$"):
+        run_program("shop.py:main()", ())
+    assert threading.Thread.called == (system == "nt")

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import signal
 from contextlib import asynccontextmanager, closing, suppress
+from unittest.mock import AsyncMock
 
 import aiohttp
 import pytest
@@ -145,7 +146,7 @@ def port():
         yield pool.allocate()
 
 
-def start_asgi(app, port, lines, is_killed=bool):
+def start_serving(app, port, lines, is_killed=bool):
     logger = create_logger("web", lambda text, _: lines.append(text.partition("\n")[0]))
     return asyncio.create_task(serve_application(app, ("127.0.0.1", port), logger, is_killed))
 
@@ -171,7 +172,7 @@ async def test_a_failure_in_the_lifespan_is_logged_once(phase, raises, port):
         finally:
             await send({"type": f"lifespan.{phase}.failed", "message": "no database"})
 
-    task = start_asgi(app, port, lines := [])
+    task = start_serving(app, port, lines := [])
     if phase == "shutdown":
         await wait_until_serving(port)
         task.cancel()
@@ -195,7 +196,7 @@ async def test_an_interrupted_lifespan_is_cancelled_without_a_shutdown(is_killed
             await send({"type": "lifespan.shutdown.failed", "message": "cancelled"})
         ended.set()
 
-    task = start_asgi(app, port, lines := [], kill.is_set)
+    task = start_serving(app, port, lines := [], kill.is_set)
     if is_killed:
         await wait_until_serving(port)
         kill.set()
@@ -214,3 +215,54 @@ async def test_the_logger_takes_a_record_without_an_exception_on_virtual_time(ku
     await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}))
     await asyncio.sleep(5)
     assert await kube_cluster.client.logs("web") == "INFO hello\n"
+
+
+async def fetch_status(port):
+    """Returns None if the connection breaks."""
+    await wait_until_serving(port)
+    with suppress(aiohttp.ClientError):
+        async with aiohttp.request("POST", f"http://127.0.0.1:{port}/") as response:
+            return response.status
+    return None
+
+
+@pytest.mark.parametrize("is_killed", [False, True], ids=["stopped", "killed after its connection broke"])
+async def test_aiohttp_shuts_down_while_a_handler_runs(is_killed, port):
+    async def handle(request):
+        if is_killed:
+            request.transport.abort()
+            await until(lambda: request.transport is None)
+        task.cancel()
+        await stopping.wait()
+        return web.Response()
+
+    async def on_shutdown(_):
+        stopping.set()
+
+    app, stopping = web.Application(), asyncio.Event()
+    app.router.add_post("/", handle)
+    app.on_shutdown.append(on_shutdown)
+    task = start_serving(app, port, [], lambda: is_killed)
+    assert await fetch_status(port) == (None if is_killed else 200)
+    with pytest.raises(asyncio.CancelledError):
+        await task
+
+
+@pytest.mark.parametrize("error", [ValueError, asyncio.CancelledError])
+async def test_an_application_without_a_lifespan_is_blamed_only_for_its_requests(
+    error, port, monkeypatch, caplog
+):
+    async def app(scope, _receive, _send):
+        raise error if scope["type"] == "http" else NotImplementedError
+
+    monkeypatch.setattr("uvicorn.lifespan.on.LifespanOn.send", send_lifespan := AsyncMock())
+    monkeypatch.setattr(logging.getLogger("uvicorn.error"), "handlers", [caplog.handler])
+    task = start_serving(app, port, lines := [])
+    assert await fetch_status(port) == 500
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    assert (lines, "CancelledError" in caplog.text) == (
+        ([RAISED], False) if error is ValueError else ([], True)
+    )
+    send_lifespan.assert_not_called()

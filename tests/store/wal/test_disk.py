@@ -4,12 +4,15 @@ import errno
 import os
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
 from tests.platforms import needs
+from tests.platforms.foreign_modules import import_for_platform
 
 
 def test_a_file_is_written_read_and_cut(tmp_path: Path) -> None:
@@ -101,3 +104,14 @@ def test_a_write_that_does_not_fit_fails_and_changes_nothing(tmp_path: Path) -> 
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     assert refused.value.errno == errno.EFBIG
     assert file.size() == 100
+
+
+@needs.file_modes
+def test_on_macos_only_an_unsupported_full_sync_falls_back_to_fsync(tmp_path: Path) -> None:
+    fcntl = Mock()
+    fcntl.fcntl.side_effect = [OSError(errno.ENOTSUP, "unsupported"), OSError(errno.EIO, "broken drive")]
+    disk = import_for_platform("kube.store.wal.disk", "darwin", fcntl=fcntl).OsDisk(tmp_path)
+    with closing(disk), closing(disk.create("a")) as file:
+        file.sync()
+        with pytest.raises(OSError, match="broken drive"):
+            file.sync()
