@@ -189,7 +189,7 @@ class VirtualTimeLoop(InMemoryNetworkLoop):
         servers = self.network.real_servers if self._has_network else None
         if servers and servers.relays and not servers.wait(limit, self.set_time):
             return
-        if not timers and limit == math.inf:
+        if limit == math.inf:
             raise DeadlockError("nothing is ready and no timer is armed")
         self._now = max(self._now, limit)
 

@@ -177,8 +177,9 @@ def test_ctrl_c_cancels_a_run_inside_a_running_loop(is_handled: bool) -> None:
     assert steps == ["cancelled", "partial result" if is_handled else "KeyboardInterrupt"]
 
 
-def test_an_infinite_sleep_is_a_pending_timer_and_no_deadlock() -> None:
-    assert loop.run(asyncio.sleep(math.inf, "woke")) == "woke"
+def test_an_infinite_sleep_is_a_deadlock() -> None:
+    with pytest.raises(loop.DeadlockError):
+        loop.run(asyncio.sleep(math.inf))
 
 
 def test_a_call_of_the_loop_leaves_later_callbacks_for_the_next_call() -> None:
