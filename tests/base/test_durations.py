@@ -9,7 +9,7 @@ from kube.actors import Result
 from kube.base import durations
 from kube.base.durations import convert_duration_fields, parse_positive_duration, parse_seconds
 from kube.simulation.scenario.inputs.values import to_seconds
-from tests.base.calls import count_calls
+from tests.work import count_calls
 
 PARSERS = pytest.mark.parametrize(
     "parse",

@@ -11,7 +11,7 @@ import pytest
 
 from kube.base.recent_output import RecentOutput
 from kube.base.terminal import BackgroundStderr, to_printable
-from tests.base.calls import count_calls
+from tests.work import count_calls
 
 
 def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):

@@ -34,8 +34,8 @@ from kube.controllers.endpoints import (
     truncate_subsets,
 )
 from kube.controllers.endpointslice.membership import find_pods_for_service
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 METRICS = ServicePort(name="metrics", port=9, target_port=9, protocol="TCP")
 

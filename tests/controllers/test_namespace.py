@@ -37,8 +37,8 @@ from kube.controllers.namespace import (
     summarize_remaining_objects,
     update_deletion_conditions,
 )
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")

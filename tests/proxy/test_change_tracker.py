@@ -13,8 +13,8 @@ from kube.api.types.core_v1 import (
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.server_index import VirtualServerIndex
 from kube.proxy.service_port import ServicePort, ServicePortName, service_ports
-from tests.proxy.calls import count_calls
 from tests.proxy.objects import endpoint, endpoint_slice, service, terminating
+from tests.work import count_calls
 
 WEB = ServicePortName("default", "web", "", "TCP")
 

@@ -33,7 +33,7 @@ from kube.base.metrics import Metrics
 from kube.base.wire.certificate import is_issued_by
 from kube.base.wire.certificate_request import parse_certificate_request
 from tests.clock import FakeClock
-from tests.executed_lines import record_lines
+from tests.work import record_lines
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 

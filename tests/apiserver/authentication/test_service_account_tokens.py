@@ -24,8 +24,8 @@ from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 API = ("api",)
 OBJECTS = {

@@ -31,7 +31,7 @@ from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
-from tests.executed_lines import record_lines
+from tests.work import record_lines
 
 JANE = UserInfo(username="jane", groups=("dev",))
 

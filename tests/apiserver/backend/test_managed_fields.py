@@ -27,8 +27,8 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.rest import Registry
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 TYPES = ("PodScheduled", "Initialized", "Ready")
 

@@ -21,9 +21,9 @@ from kube.base.concurrency.checkpoints import (
     STUCK_AFTER_PAUSES,
 )
 from kube.simulation.loop import run
-from tests.base.calls import record_calls
 from tests.base.concurrency.test_checkpoints import iterations
 from tests.cluster.harness import on_virtual_time
+from tests.work import record_calls
 
 
 class Trial:

@@ -17,7 +17,7 @@ from kube.bench.running.monitor import MOST_POINTS, OverloadDetector, RunTimelin
 from tests.bench.manifests import deployment, obj, patch_step, plan_of, pod, pvc, workload
 from tests.bench.running.test_preparation import APART, GUEST, prepare
 from tests.cli.test_bench_run import fixed_overload
-from tests.executed_lines import record_lines
+from tests.work import record_lines
 
 GET, DELETE = {"get": "a"}, {"delete": "a"}
 RELABEL = patch_step(metadata={"labels": {"a": "b"}})

@@ -20,8 +20,8 @@ from kube.controllers.framework.history import (
     new_revision,
 )
 from tests.controllers.daemonset.test_core import GPU, NOW, OUT, daemon_set, node
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 KEY, SET = "default/web", daemon_set()
 REVISION = new_revision(SET, build_template_restore_patch(SET), 9)

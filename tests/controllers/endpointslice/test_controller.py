@@ -10,8 +10,8 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.endpointslice.reconciler import CONTROLLER, MANAGED_BY, SERVICE_NAME, new_slice
 from kube.controllers.endpointslice.topology import compute_zone_shares, get_zone_and_cpu
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 KEY, CREATE = "default/web", "create endpointslices"
 EMPTY = vary(new_slice(service(), "IPv4", ()), metadata={"name": "web-1"})

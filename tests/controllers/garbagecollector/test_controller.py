@@ -18,8 +18,8 @@ from kube.controllers.garbagecollector.graph import OwnershipGraph
 from kube.simulation.scenario.inputs.origin import register_crd_resources
 from tests.bench.manifests import page_crd
 from tests.controllers.garbagecollector.test_graph import meta, reference
-from tests.executed_lines import record_lines
 from tests.variants import vary
+from tests.work import record_lines
 
 
 def config_map(name, *owners, deleting_with=""):

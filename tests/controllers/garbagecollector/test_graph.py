@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.controllers.garbagecollector import graph as graph_module
 from kube.controllers.garbagecollector.graph import ObjectIdentity, OwnershipGraph
-from tests.executed_lines import record_lines
+from tests.work import record_lines
 
 
 def reference(name, *, block=False, kind="ConfigMap", api_version="v1", uid=None):

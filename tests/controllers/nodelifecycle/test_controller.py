@@ -12,9 +12,9 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.nodelifecycle.controller import NodeLifecycleConfig, NodeLifecycleController
 from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
 from tests.controllers.nodelifecycle.test_roster import node
-from tests.executed_lines import record_lines
 from tests.logs import list_problems
 from tests.variants import vary
+from tests.work import record_lines
 
 READY, ILL, NEW = node("node"), node("node", "False"), Node(metadata=ObjectMeta(name="node"))
 LEASE = Lease(

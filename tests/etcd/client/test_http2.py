@@ -15,7 +15,7 @@ from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
 from kube.etcd.http2 import frames
 from kube.etcd.http2.frames import ErrorCode
 from kube.simulation.loop import run
-from tests.base.calls import count_calls
+from tests.work import count_calls
 
 HEADERS = Endpoint("etcd:2379", None).encode_headers("/Service/Method", "")
 OK = [(":status", "200")]

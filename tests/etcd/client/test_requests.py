@@ -28,9 +28,9 @@ from kube.store import Put, Range, Txn
 from kube.store.errors import CompactedError, StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END
 from kube.testing import serving_certificate
-from tests.base.calls import record_calls
 from tests.cluster.harness import EPOCH, on_virtual_time
 from tests.etcd.client.test_http2 import OK, Peer, framed
+from tests.work import record_calls
 
 NO_LEADER = [("grpc-status", "14"), ("grpc-message", "etcdserver: no leader")]
 DEADLINE = [("grpc-status", "4")]

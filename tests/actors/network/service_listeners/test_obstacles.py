@@ -11,7 +11,7 @@ from kube.actors.network.service_listeners.view import HOST_PROGRAM
 from kube.cri.programs.running import ProgramPod
 from tests.actors.network.service_listeners.world import ENDPOINTS, WEB_IP, World, node, pod, service
 from tests.cri.programs.workloads import ask_name
-from tests.proxy.calls import count_calls
+from tests.work import count_calls
 
 
 @pytest.mark.parametrize(
