@@ -43,6 +43,13 @@ def test_slices_add_up_and_an_address_in_two_belongs_to_the_pod_that_runs(tracke
         assert addresses(tracker.pop_changes()) == []
 
 
+def test_a_deleted_slice_leaves_the_endpoints_of_the_others(tracker) -> None:
+    first, second = endpoint_slice(endpoint("10.0.0.1")), endpoint_slice(endpoint("10.0.0.2"), name="2")
+    for change in ((None, first), (None, second), (first, None)):
+        tracker.endpoint_slice_changed(*change)
+    assert addresses(tracker.pop_changes()) == ["10.0.0.2"]
+
+
 def test_a_new_zone_changes_the_endpoints(tracker) -> None:
     hinted = endpoint("10.0.0.1", zones=("east",)), endpoint("10.0.0.2", zones=("west",))
     tracker.endpoint_slice_changed(None, endpoint_slice(*hinted))
