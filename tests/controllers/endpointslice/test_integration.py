@@ -1,5 +1,7 @@
 """Slices follow services and pods, in few writes."""
 
+import asyncio
+
 from msgspec.structs import replace
 from running import start
 from services import HTTP, pod
@@ -8,6 +10,7 @@ from kube.api.types.core_v1 import Pod, Service, ServiceSpec
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.endpointslice.controller import EndpointSliceController
+from tests.controllers.conftest import virtual
 
 
 def web():
@@ -74,6 +77,7 @@ async def test_a_slice_that_somebody_changes_is_mended(cluster):
     await cluster.until(whole)
 
 
+@virtual
 async def test_many_pods_become_ready_in_few_writes(cluster):
     writes = await start(cluster, endpointslice=EndpointSliceController)
     await cluster.node("node")
@@ -81,6 +85,7 @@ async def test_many_pods_become_ready_in_few_writes(cluster):
     count = 300
     for number in range(count):
         await run_pod(cluster, f"pod-{number}", f"10.244.{number // 250}.{number % 250}")
+        await asyncio.sleep(0.002)
 
     async def all_ready():
         return len(ready_in(await slices(cluster))) == count
