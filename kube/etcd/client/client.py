@@ -9,6 +9,7 @@ replaced, the client stops sending requests, because its watches and caches hold
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NoReturn
 
@@ -36,14 +37,20 @@ from kube.etcd.client.errors import (
 from kube.etcd.client.login import AuthTokenCache
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
-from kube.store.errors import LearnerError, NoLeaderError, StoppedError, StoreError, TooManyRequestsError
+from kube.store.errors import (
+    LearnerError,
+    NoLeaderError,
+    NoSpaceError,
+    StoppedError,
+    StoreError,
+    TooManyRequestsError,
+)
 
 KV: Final = "/etcdserverpb.KV/"
 WATCH: Final = "/etcdserverpb.Watch/Watch"
 LEASE: Final = "/etcdserverpb.Lease/Lease"
 CLUSTER: Final = "/etcdserverpb.Cluster/Member"
 MAINTENANCE: Final = "/etcdserverpb.Maintenance/"
-_LIST_LEASES: Final = LEASE + "Leases"
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 
 log = get_logger(__name__)
@@ -97,8 +104,13 @@ class EtcdClient:
         asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT,
         *,
         is_write: bool = False,
+        catch_up: bool = False,
     ) -> Any:
-        """Calls a unary method with retries and returns its response. Raises StoreError."""
+        """Calls a unary method with retries and returns its response. Raises StoreError.
+
+        With ``catch_up``, the member first applies all committed writes. This is for methods that are not
+        linearizable.
+        """
         clock = self.clock
         deadline = clock.monotonic() + self.config.request_timeout
         attempt = 0
@@ -107,8 +119,9 @@ class EtcdClient:
                 endpoint = await self.endpoints.next_endpoint(deadline - clock.monotonic())
                 left = max(deadline - clock.monotonic(), 0.001)
                 share = left if is_write else min(left, self.per_endpoint_timeout())
-                if path == _LIST_LEASES:  # a member answers from its own state, so it must catch up first
-                    await self.call_endpoint(endpoint, KV + "Txn", _BARRIER, seconds=share)
+                if catch_up:
+                    with suppress(NoSpaceError):  # an etcd over its quota refuses even this transaction
+                        await self.call_endpoint(endpoint, KV + "Txn", _BARRIER, seconds=share)
                 response = await self.call_endpoint(endpoint, path, request, asked, seconds=share)
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))

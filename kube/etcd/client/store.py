@@ -221,21 +221,25 @@ class Etcd3Store(StoreClient):
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
         request = messages.LeaseKeepAliveRequest(ID=lease)
-        response = await self._client.call(LEASE + "KeepAlive", request, RequestErrorContext(lease=lease))
-        if response.TTL <= 0:
-            raise LeaseNotFoundError(lease)
-        return LeaseGrant(lease, response.TTL)
+        asked = RequestErrorContext(lease=lease)
+        # An older etcd's leader may not have applied a grant that a follower has acknowledged (etcd issue 13675).
+        for catch_up in (False, True):
+            response = await self._client.call(LEASE + "KeepAlive", request, asked, catch_up=catch_up)
+            if response.TTL > 0:
+                return LeaseGrant(lease, response.TTL)
+        raise LeaseNotFoundError(lease)
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
         request = messages.LeaseTimeToLiveRequest(ID=lease, keys=keys)
-        response = await self._client.call(LEASE + "TimeToLive", request, RequestErrorContext(lease=lease))
+        asked = RequestErrorContext(lease=lease)
+        response = await self._client.call(LEASE + "TimeToLive", request, asked, catch_up=True)
         if response.TTL < 0:
             raise LeaseNotFoundError(lease)
         held = tuple(sorted(self._convert.strip_prefix(response.keys)))
         return LeaseStatus(lease, response.TTL, response.grantedTTL, held)
 
     async def leases(self) -> tuple[int, ...]:
-        response = await self._client.call(LEASE + "Leases", messages.LeaseLeasesRequest())
+        response = await self._client.call(LEASE + "Leases", messages.LeaseLeasesRequest(), catch_up=True)
         return tuple(sorted(each.ID for each in response.leases))
 
     # ---- maintenance

@@ -25,7 +25,7 @@ from kube.etcd.client.watches import FORCE_PROGRESS_DELAY
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.store import Put, Range, Txn
-from kube.store.errors import CompactedError, StoppedError, StoreError
+from kube.store.errors import CompactedError, LeaseNotFoundError, StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END
 from kube.testing import serving_certificate
 from tests.cluster.harness import EPOCH, on_virtual_time
@@ -35,6 +35,7 @@ from tests.work import record_calls
 NO_LEADER = [("grpc-status", "14"), ("grpc-message", "etcdserver: no leader")]
 DEADLINE = [("grpc-status", "4")]
 DENIED = [("grpc-status", "7"), ("grpc-message", "etcdserver: permission denied")]
+NO_SPACE = [("grpc-status", "8"), ("grpc-message", "etcdserver: mvcc: database space exceeded")]
 SILENCE = []
 
 
@@ -255,6 +256,20 @@ async def test_a_waiter_for_a_lock_watches_only_the_key_before_its_own():
 )
 def test_a_watch_shares_only_the_streams_that_contain_all_its_keys(end, directories):
     assert [each.key for each in iter_shared_scopes(b"", Scope(b"a/b/c", end))][1:] == directories
+
+
+@pytest.mark.parametrize("barrier", [{}, NO_SPACE], ids=["healthy", "over quota"])
+@on_virtual_time
+async def test_a_member_catches_up_before_it_reports_on_a_lease_but_not_for_a_renewal(barrier):
+    async with connect("a") as (etcd, store):
+        etcd.answers = {"a Txn": barrier, "a LeaseKeepAlive": {"TTL": 60}}
+        await store.keep_alive(7)
+        await store.time_to_live(7)
+        assert etcd.calls == ["a LeaseKeepAlive", "a Txn", "a LeaseTimeToLive"]
+        etcd.answers["a LeaseKeepAlive"] = {"TTL": 0}
+        with pytest.raises(LeaseNotFoundError):
+            await store.keep_alive(7)
+        assert etcd.calls[3:] == ["a LeaseKeepAlive", "a Txn", "a LeaseKeepAlive"]
 
 
 @on_virtual_time

@@ -124,3 +124,20 @@ async def test_concurrent_keep_alives_get_the_answers_for_their_leases(world: Wo
     assert isinstance(refused, LeaseNotFoundError)
     for lease in leases:
         await store.revoke(lease.id)
+
+
+async def test_a_new_lease_and_its_keys_are_found_immediately(world: World) -> None:
+    """The requests go to the members in turn, and a follower may apply a write before the leader does."""
+    store = world.store
+
+    async def use_leases(key: bytes) -> None:
+        for _ in range(25):
+            lease = await store.grant(60, world.lease())
+            assert await store.keep_alive(lease.id) == lease
+            await store.put(key, b"", lease.id)
+            assert (await store.time_to_live(lease.id, keys=True)).keys == (key,)
+            await store.revoke(lease.id)
+
+    async with asyncio.TaskGroup() as group:
+        for number in range(8):
+            group.create_task(use_leases(world(b"%d" % number)))
