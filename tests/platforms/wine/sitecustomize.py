@@ -3,8 +3,11 @@
 import _winapi
 import ctypes
 import os
+import socket
+import threading
 
 ERROR_PRIVILEGE_NOT_HELD = 1314
+WAKEUP_LOCK = threading.RLock()
 
 
 def refuse_symlink(*arguments, **keywords):
@@ -12,5 +15,16 @@ def refuse_symlink(*arguments, **keywords):
     raise ctypes.WinError(ERROR_PRIVILEGE_NOT_HELD)
 
 
+def send(self, data, flags=0, /):
+    """Wine 8 fails a non-blocking send while another thread is sending. asyncio takes that for a full buffer, and
+    drops the byte that would have woken its event loop.
+    """
+    if data != b"\0" or self.getblocking():
+        return socket.SocketType.send(self, data, flags)
+    with WAKEUP_LOCK:
+        return socket.SocketType.send(self, data, flags)
+
+
 os.symlink = refuse_symlink
+socket.socket.send = send
 del _winapi.CopyFile2  # Wine 8 lacks it, and shutil works without it
