@@ -92,7 +92,8 @@ async def test_an_abort_does_not_turn_an_orderly_close_into_a_reset(proxy):
     client.transport.is_closing = lambda: True
     client.transport.reset_mock()
     proxy.connection.abort()
-    assert server.transport.mock_calls == client.transport.socket.mock_calls == []
+    assert server.transport.mock_calls == []
+    client.transport.socket.setsockopt.assert_not_called()  # SO_LINGER is what causes a reset
 
 
 async def test_a_connection_that_was_reset_before_it_was_accepted_is_dropped(proxy):

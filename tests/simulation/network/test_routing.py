@@ -4,6 +4,7 @@ import asyncio
 import logging
 import socket
 import time
+from contextlib import closing
 
 import pytest
 
@@ -194,7 +195,9 @@ async def greet_on_own_port(pod):
         writers.append(writer)
 
     writers = []
-    await (await asyncio.start_server(greet, pod.host, int(pod.args[0]))).serve_forever()
+    # From Python 3.12 on, a cancelled serve_forever waits for its connections.
+    with closing(await asyncio.start_server(greet, pod.host, int(pod.args[0]))):
+        await asyncio.Event().wait()
 
 
 @pytest.mark.kube_simulation(seeds=1, programs={"agent": greet_on_own_port})
