@@ -1,7 +1,9 @@
 """Controllers that a test creates itself, and their writes."""
 
 import asyncio
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from kube.actors.controller_manager import ControllerManager, WaitSynced
@@ -48,13 +50,22 @@ class _LateSink:
     def __init__(self, sink: Any, lag: float) -> None:
         self._sink = sink
         self._lag = lag
+        self._pending: deque[Callable[[], object]] = deque()
 
     def deliver(self, events: Any) -> bool:
-        asyncio.get_running_loop().call_later(self._lag, self._sink.deliver, events)
+        self._delay(partial(self._sink.deliver, events))
         return True
 
     def closed(self, error: Any) -> None:
-        asyncio.get_running_loop().call_later(self._lag, self._sink.closed, error)
+        self._delay(partial(self._sink.closed, error))
+
+    def _delay(self, call: Callable[[], object]) -> None:
+        # Timers with the same deadline fire in any order, which is common with the coarse clock of Windows.
+        self._pending.append(call)
+        asyncio.get_running_loop().call_later(self._lag, self._run_oldest)
+
+    def _run_oldest(self) -> None:
+        self._pending.popleft()()
 
 
 async def start(
