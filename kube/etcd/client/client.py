@@ -148,18 +148,20 @@ class EtcdClient:
             raise self.replaced
         # A linearizable response is never older than a revision that this client has already seen.
         floor = self.revision if path in _LINEARIZABLE and not getattr(request, "serializable", False) else 0
+        method = methods_by_path()[path]
         token = await self._get_token(endpoint, path)
         try:
             encoded = await endpoint.get_connection().call(
                 endpoint.encode_headers(path, token),
                 request.SerializeToString(),
                 seconds or self.config.request_timeout,
+                is_streaming=method.streams_requests,
             )
         except GrpcError as error:
             raise self._handle_rpc_error(error, asked, endpoint, token) from None
         if endpoint.failures:
             self.endpoints.record_success(endpoint)
-        response: Any = methods_by_path()[path].response.FromString(encoded)
+        response: Any = method.response.FromString(encoded)
         self._validate_and_record_header(response.header, floor, endpoint)
         return response
 

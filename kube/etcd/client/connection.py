@@ -6,6 +6,7 @@ the watch then falls ever further behind the writes. Its calls also cost two to 
 
 import asyncio
 import struct
+from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, cast
 from urllib.parse import unquote
@@ -35,11 +36,15 @@ _STATUS_NAMES: Final = (
     "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
 )  # fmt: skip
 _STATUS_BY_HEADER: Final = {b"%d" % number: name for number, name in enumerate(_STATUS_NAMES)}
+_STATUS_BY_HTTP_STATUS: Final = {b"401": "UNAUTHENTICATED", b"403": "PERMISSION_DENIED"}
 
 
 class Call:
     """The state of one stream."""
 
+    stream = 0
+    """This is 0 while the call waits for a free stream."""
+    send_window = 0
     is_over = False
     error: GrpcError | None = None
     waiter: "asyncio.Future[None] | None" = None
@@ -47,10 +52,9 @@ class Call:
     received_bytes = 0
     """The bytes that have not been added to the member's window again."""
 
-    def __init__(self, stream: int, request: bytes, send_window: int, *, is_streaming: bool) -> None:
-        self.stream = stream
+    def __init__(self, headers: bytes, request: bytes, *, is_streaming: bool) -> None:
+        self.headers = headers
         self.unsent = memoryview(_MESSAGE_HEADER.pack(0, len(request)) + request)
-        self.send_window = send_window
         self.is_streaming = is_streaming
         """Whether the request's side stays open, as a watch requires."""
         self.messages: list[bytes] = []
@@ -65,6 +69,13 @@ class Call:
                 break
             self.messages.append(bytes(partial[_MESSAGE_HEADER.size : end]))
             del partial[:end]
+
+    def end(self, error: GrpcError | None) -> None:
+        self.is_over = True
+        self.error = error
+        if self.timer is not None:
+            self.timer.cancel()
+        self.wake()
 
     def wake(self) -> None:
         if self.waiter is not None and not self.waiter.done():
@@ -84,6 +95,8 @@ class GrpcConnection(asyncio.Protocol):
         self._calls: dict[int, Call] = {}
         self._blocked: dict[int, Call] = {}
         """The calls whose requests wait for flow control."""
+        self._queued: OrderedDict[Call, None] = OrderedDict()
+        """The calls beyond the member's limit of streams. Each has a caller that waits with a timeout."""
         self._next_stream = 1
         self._max_calls = _MAX_STREAM_ID
         self._send_window = self._initial_send_window = frames.DEFAULT_WINDOW
@@ -100,35 +113,62 @@ class GrpcConnection(asyncio.Protocol):
 
     # ---- calls
 
-    async def call(self, headers: bytes, request: bytes, seconds: float) -> bytes:
-        """Makes a call that has one response. Raises GrpcError."""
-        call = self.start_call(headers, request)
+    async def call(
+        self, headers: bytes, request: bytes, seconds: float, *, is_streaming: bool = False
+    ) -> bytes:
+        """Makes a call that has one response. Raises GrpcError.
+
+        With ``is_streaming``, the request's side stays open until then, or ``etcd grpc-proxy`` would not respond.
+        """
+        call = Call(headers, request, is_streaming=is_streaming)
         call.timer = self._loop.call_later(seconds, self._begin_grace_period, call)
+        self._queued[call] = None
+        self._start_queued_calls()
         try:
-            while not call.is_over:
+            while not (call.is_over or (is_streaming and call.messages)):
                 call.waiter = self._loop.create_future()
                 await call.waiter
-        finally:
-            call.timer.cancel()
+        except BaseException:
             self.cancel(call)
+            raise
+        if not call.is_over:
+            # The member now ends the stream. It would count resets as a flood.
+            call.is_streaming = False
+            self._write(frames.encode_frame(frames.DATA, frames.END_STREAM, call.stream))
         if call.error is not None or not call.messages:
             raise call.error or GrpcError("UNAVAILABLE", "the member closed the stream")
         return call.messages[0]
 
     def start_call(self, headers: bytes, request: bytes, *, is_streaming: bool = False) -> Call:
         """``headers`` is an encoded header block. The caller must ``cancel`` the call in the end."""
-        stream = self._next_stream
+        call = Call(headers, request, is_streaming=is_streaming)
+        self._queued[call] = None
+        self._start_queued_calls()
+        return call
+
+    def _start_queued_calls(self) -> None:
+        while self._queued and self.accepts_calls and len(self._calls) < self._max_calls:
+            self._open_stream(self._queued.popitem(last=False)[0])
+        if len(self._calls) >= self._max_calls and not any(each.timer for each in self._calls.values()):
+            # Watches hold all streams and may never end, so further calls need another connection.
+            self.accepts_calls = False
+        if not self.accepts_calls:
+            while self._queued:
+                self._queued.popitem(last=False)[0].end(GrpcError(NOT_PROCESSED, "the connection was closed"))
+            if not self._calls:
+                self.close("the connection is no longer used")
+
+    def _open_stream(self, call: Call) -> None:
+        call.stream = self._next_stream
+        call.send_window = self._initial_send_window
         self._next_stream += 2
-        call = self._calls[stream] = Call(
-            stream, request, self._initial_send_window, is_streaming=is_streaming
-        )
-        self._write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream, headers))
+        self._calls[call.stream] = call
+        self._write(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, call.stream, call.headers))
         self._send_request(call)
-        if len(self._calls) >= self._max_calls or stream >= _MAX_STREAM_ID:
+        if call.stream >= _MAX_STREAM_ID:
             self.accepts_calls = False
         if self._ticker is None:
             self._ticker = self._loop.call_later(TICK_SECONDS, self._tick)
-        return call
 
     async def read(self, call: Call) -> list[bytes]:
         """Waits for messages, and returns all that have arrived, or none after the last. Raises GrpcError."""
@@ -143,18 +183,18 @@ class GrpcConnection(asyncio.Protocol):
         return messages
 
     def cancel(self, call: Call, error: GrpcError | None = None) -> None:
-        if not call.is_over:
+        if call in self._queued:
+            del self._queued[call]
+            call.end(error)
+        elif not call.is_over:
             self._write(frames.encode_rst_stream(call.stream, ErrorCode.CANCEL))
             self._finish(call, error)
 
     def _finish(self, call: Call, error: GrpcError | None) -> None:
-        call.is_over = True
-        call.error = error
-        call.wake()
+        call.end(error)
         del self._calls[call.stream]
         self._blocked.pop(call.stream, None)
-        if not (self.accepts_calls or self._calls):
-            self.close("the connection is no longer used")
+        self._start_queued_calls()
 
     def close(self, reason: str) -> None:
         if self.close_reason:
@@ -174,6 +214,10 @@ class GrpcConnection(asyncio.Protocol):
         call.timer = self._loop.call_later(_GRACE_SECONDS, self._time_out, call)
 
     def _time_out(self, call: Call) -> None:
+        if call in self._queued:
+            reason = f"all {self._max_calls} streams that it allows stayed busy: send less at once, or raise its limit"
+            self.cancel(call, GrpcError(NOT_PROCESSED, reason))
+            return
         if call.stream >= self._first_unanswered_stream:
             # The member may be frozen. It gets no more calls until it has answered a new handshake.
             self.accepts_calls = False
@@ -299,9 +343,16 @@ class GrpcConnection(asyncio.Protocol):
         # The headers of a cancelled call must be decoded too, because they change the decoder's table.
         headers = self._decoder.decode(self._header_block)
         self._header_block = b""
-        if self._headers_end_stream and (call := self._calls.get(stream)) is not None:
+        if (call := self._calls.get(stream)) is None:
+            return
+        if (status := dict(headers).get(b":status", b"200")) != b"200":
+            reason = f"a proxy or another server responded with HTTP status {status.decode('latin-1')}"
+            self.cancel(
+                call, _parse_status(headers, _STATUS_BY_HTTP_STATUS.get(status, "UNAVAILABLE"), reason)
+            )
+        elif self._headers_end_stream:
             end = self.cancel if call.unsent or call.is_streaming else self._finish
-            end(call, _parse_status(headers))
+            end(call, _parse_status(headers, "UNAVAILABLE", "the response has no gRPC status"))
 
     def _on_reset(self, _flags: int, stream: int, payload: bytes) -> None:
         [code] = struct.unpack(">I", payload)
@@ -323,6 +374,7 @@ class GrpcConnection(asyncio.Protocol):
         if not self.handshake_ended.is_set():
             self.accepts_calls = True
             self.handshake_ended.set()
+        self._start_queued_calls()
 
     def _on_ping(self, flags: int, _stream: int, payload: bytes) -> None:
         if not flags & frames.ACK:
@@ -337,6 +389,7 @@ class GrpcConnection(asyncio.Protocol):
                 self._finish(call, GrpcError(NOT_PROCESSED, reason))
         if not self._calls:
             self.close(reason)
+        self._start_queued_calls()
 
     def _on_window_update(self, _flags: int, stream: int, payload: bytes) -> None:
         [increment] = struct.unpack(">I", payload)
@@ -357,11 +410,11 @@ class GrpcConnection(asyncio.Protocol):
     }
 
 
-def _parse_status(trailers: hpack.Headers) -> GrpcError | None:
+def _parse_status(trailers: hpack.Headers, default_status: str, default_detail: str) -> GrpcError | None:
     if (b"grpc-status", b"0") in trailers:
         return None
     found = dict(trailers)
     if b"grpc-status" not in found:
-        return GrpcError("UNAVAILABLE", "the response has no gRPC status")
+        return GrpcError(default_status, default_detail)
     status = _STATUS_BY_HEADER.get(found[b"grpc-status"], "UNKNOWN")
     return GrpcError(status, unquote(found.get(b"grpc-message", b"")))

@@ -8,12 +8,13 @@ from typing import Final
 
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.paths import expand_path
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.connection import GrpcConnection
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError, UnreachableError
+from kube.etcd.client.resolver import Resolver
 from kube.etcd.http2 import hpack
 from kube.store.errors import StoppedError
 
@@ -21,6 +22,8 @@ _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
 """The back-off after an endpoint fails. The endpoint is avoided during that time, unless all endpoints are
 backing off.
 """
+_ATTEMPT_DELAY_SECONDS: Final = 0.25
+"""After this time, a name's next address is tried too (RFC 8305, section 5)."""
 _UNIX: Final = "unix:"
 _NO_RESPONSE: Final = "the member did not respond"
 _TLS_REMEDY: Final = "If it uses TLS, pass its CA (ca_file=, or --store-cafile for kube up)"
@@ -40,19 +43,23 @@ class Endpoint:
         self.connecting: asyncio.Task[None] | None = None
         self._tls = tls
         self._authority = "localhost" if address.startswith(_UNIX) else address
+        host, _, self._port = self._authority.rpartition(":")
+        self._host = host.strip("[]") or self._authority
+        self._resolver = Resolver(self._host)
         self._connections: list[GrpcConnection] = []
-        """The last one takes new calls. The others only finish theirs."""
+        self._current: GrpcConnection | None = None
+        """This connection takes new calls. The others only finish theirs."""
         self._headers: dict[str, tuple[str, bytes]] = {}
         """The last token and header block of each method."""
 
     @property
     def is_connected(self) -> bool:
-        return bool(self._connections) and self._connections[-1].accepts_calls
+        return self._current is not None and self._current.accepts_calls
 
     def get_connection(self) -> GrpcConnection:
-        if not self.is_connected:
+        if self._current is None or not self._current.accepts_calls:
             raise GrpcError(NOT_PROCESSED, "the connection was closed")
-        return self._connections[-1]
+        return self._current
 
     def encode_headers(self, path: str, token: str) -> bytes:
         """The headers ask etcd to fail the call immediately if there is no leader."""
@@ -73,8 +80,38 @@ class Endpoint:
         return known[1]
 
     async def connect(self) -> None:
+        """Connects to the address that responds first. Raises OSError or ValueError."""
+        addresses = [self.address] if self.address.startswith(_UNIX) else await self._resolver.resolve()
+        # A name can stand for several members, so one that fails calls must not be the first in every attempt.
+        first = self.failures % len(addresses)
+        errors: list[str] = []
+        ended = asyncio.Event()
+
+        async def attempt(address: str) -> None:
+            try:
+                await self._connect_to(address)
+            except ssl.SSLError as error:
+                errors.append(f"{error}. {_CERTIFICATES_REMEDY}")
+            except (OSError, ValueError) as error:
+                errors.append(str(error) or type(error).__name__)
+            else:
+                ended.set()
+            if len(errors) == len(addresses):
+                ended.set()
+
+        async with TaskOwner("etcd3 addresses") as attempts:
+            for address in addresses[first:] + addresses[:first]:
+                if not ended.is_set():
+                    await wait_for_task(
+                        attempts.start(attempt(address), name=address), _ATTEMPT_DELAY_SECONDS
+                    )
+            await ended.wait()
+        if len(errors) == len(addresses):
+            raise ConnectionError("; ".join(dict.fromkeys(errors)))
+
+    async def _connect_to(self, address: str) -> None:
         """Waits for the member's HTTP/2 settings, because the kernel accepts connections for a frozen process too."""
-        connection = await self._open_connection()
+        connection = await self._open_connection(address)
         self._connections = [each for each in self._connections if not each.closed.is_set()] + [connection]
         try:
             await connection.handshake_ended.wait()
@@ -84,35 +121,24 @@ class Endpoint:
         if connection.close_reason:
             remedy = _TLS_REMEDY if self._tls is None else _CERTIFICATES_REMEDY
             raise ConnectionError(f"{connection.close_reason}. {remedy}")
+        if self.is_connected:
+            connection.close("another address responded first")
+        else:
+            self._current = connection
 
-    async def _open_connection(self) -> GrpcConnection:
+    async def _open_connection(self, address: str) -> GrpcConnection:
         loop, tls = asyncio.get_running_loop(), self._tls
-        if self.address.startswith(_UNIX):
+        name = self._host if tls else None
+        if address.startswith(_UNIX):
             if not hasattr(socket, "AF_UNIX"):
                 raise OSError("this Python has no Unix sockets: use etcd://HOST:PORT")
-            path = self.address.removeprefix(_UNIX)
-            name = self._authority if tls else None
+            path = address.removeprefix(_UNIX)
             return (await loop.create_unix_connection(GrpcConnection, path, ssl=tls, server_hostname=name))[1]
-        host, _, port = self.address.rpartition(":")
-        host = host.strip("[]")
-        name = host if tls else None
-        found = await loop.getaddrinfo(host, int(port), type=socket.SOCK_STREAM)
-        # A name can stand for several members, so one that hangs must not be the first in every attempt.
-        first = self.failures % len(found)
-        errors: list[str] = []
-        for *_, address in found[first:] + found[:first]:
-            try:
-                opening = loop.create_connection(
-                    GrpcConnection, str(address[0]), int(port), ssl=tls, server_hostname=name
-                )
-                return (await opening)[1]
-            except ssl.SSLError as error:
-                errors.append(f"{error}. {_CERTIFICATES_REMEDY}")
-            except OSError as error:
-                errors.append(str(error) or type(error).__name__)
-        raise ConnectionError("; ".join(errors))
+        port = int(self._port)
+        return (await loop.create_connection(GrpcConnection, address, port, ssl=tls, server_hostname=name))[1]
 
     async def aclose(self) -> None:
+        self._resolver.close()
         for connection in self._connections:
             connection.close("the client was closed")
             await connection.closed.wait()

@@ -115,14 +115,77 @@ async def test_only_calls_that_the_server_never_began_count_as_not_processed(pee
     assert [each.status for each in errors] == [NOT_PROCESSED, "UNAVAILABLE", "UNAVAILABLE", NOT_PROCESSED]
 
 
-async def test_a_connection_at_its_limit_of_streams_finishes_them_and_closes(peer):
-    peer.server.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1})
-    call = await peer.call()
-    assert not peer.client.accepts_calls
+async def limit_streams(peer, count):
+    peer.server.update_settings({SettingCodes.MAX_CONCURRENT_STREAMS: count})
+    await peer.exchange()
+
+
+async def test_calls_beyond_the_limit_of_streams_start_in_order_unless_they_are_cancelled(peer):
+    def list_requests():
+        return b"".join(each.data[5:] for each in peer.find(h2.events.DataReceived))
+
+    await limit_streams(peer, 2)
+    calls = [await peer.call(b"%d" % number) for number in range(5)]
+    calls.pop(2).cancel()
+    await peer.exchange()
+    assert list_requests() == b"01"
     peer.respond(1, b"done")
     await peer.exchange()
-    assert await call == b"done"
+    assert list_requests() == b"013"
+    await limit_streams(peer, 3)
+    assert list_requests() == b"0134"
+    for stream in (3, 5, 7):
+        peer.respond(stream, b"done")
+    await peer.exchange()
+    assert await asyncio.gather(*calls) == [b"done"] * 4
+
+
+@pytest.mark.parametrize("cause", ["timeout", "GOAWAY", "lost connection"])
+async def test_a_call_that_never_got_a_stream_counts_as_not_processed(peer, cause):
+    await limit_streams(peer, 1)
+    running = await peer.call()
+    queued = [await peer.call(seconds=0 if cause == "timeout" else 600) for _ in range(2)]
+    if cause == "GOAWAY":
+        peer.server.close_connection(last_stream_id=1)
+        await peer.exchange()
+    elif cause == "lost connection":
+        peer.abort()
+    errors = await asyncio.gather(*queued, return_exceptions=True)
+    assert [each.status for each in errors] == [NOT_PROCESSED] * 2
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+
+async def test_a_connection_whose_streams_are_all_watches_takes_no_calls_and_closes_with_them(peer):
+    await limit_streams(peer, 2)
+    watches = [peer.client.start_call(HEADERS, b"", is_streaming=True) for _ in range(2)]
+    assert not peer.client.accepts_calls
+    for watch in watches:
+        assert not peer.client.closed.is_set()
+        peer.client.cancel(watch)
     assert peer.client.closed.is_set()
+
+
+async def test_a_streaming_request_ends_after_its_response_and_without_a_reset(peer):
+    call = asyncio.ensure_future(peer.client.call(HEADERS, b"", 600, is_streaming=True))
+    await peer.exchange()
+    assert not peer.find(h2.events.StreamEnded)
+    peer.server.send_headers(1, OK)
+    peer.server.send_data(1, framed(b"renewed"))
+    await peer.exchange()
+    assert await call == b"renewed"
+    assert peer.find(h2.events.StreamEnded)
+    assert not peer.find(h2.events.StreamReset)
+
+
+@pytest.mark.parametrize(("code", "status"), [("403", "PERMISSION_DENIED"), ("502", "UNAVAILABLE")])
+async def test_the_error_page_of_a_proxy_is_reported_with_its_status(peer, code, status):
+    call = await peer.call()
+    peer.server.send_headers(1, [(":status", code)])
+    peer.server.send_data(1, b"<html>", end_stream=True)
+    await peer.exchange()
+    assert call.exception().status == status
+    assert f"HTTP status {code}" in call.exception().detail
 
 
 async def test_a_cancelled_call_is_reset_and_its_late_response_does_no_harm(peer):
