@@ -9,8 +9,8 @@ from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import get_logger
-from kube.store.errors import CompactedError, StoreError
+from kube.base.logging import USER, get_logger
+from kube.store.errors import Code, CompactedError, StoreError
 from kube.store.kv import Store
 
 log = get_logger(__name__)
@@ -44,6 +44,7 @@ class StoreCompactor:
         self._clock = clock
         self._interval = interval
         self._max_history_bytes = max_history_bytes
+        self._last_refusal = ""
         self._seen = 0
         self._seen_at = clock.monotonic()
         self._pause = SIZE_CHECK_INTERVAL
@@ -104,3 +105,10 @@ class StoreCompactor:
             await self._store.compact(revision)
         except CompactedError:
             log.debug("already compacted by another API server", revision=revision)
+        except StoreError as error:
+            if error.code is not Code.FAILED_PRECONDITION:
+                raise
+            # Only an administrator can change this, so the next attempt waits for a whole interval.
+            if str(error) != self._last_refusal:
+                self._last_refusal = str(error)
+                get_logger(USER).warning("the store refuses to compact its history", error=str(error))

@@ -71,6 +71,16 @@ class PermissionDeniedError(AccessDeniedError):
         return f"{self.detail}: check the user and the prefix in the store's URL, or grant access with etcdctl role grant-permission"
 
 
+class CompactionDeniedError(PermissionDeniedError):
+    """Newer versions of etcd let only root compact, so no grant for a prefix helps."""
+
+    def __str__(self) -> str:
+        return (
+            f"{self.detail}: this etcd lets only the role root compact, so its history grows until it is full. "
+            "Start etcd with --auto-compaction-retention=5m, unless something else compacts it already"
+        )
+
+
 class StaleTokenError(AccessDeniedError):
     """The token has expired, or etcd's users have changed. The request was not applied, and a client with a
     password can log in again.

@@ -11,7 +11,12 @@ from kube.base.durations import Span
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, NO_OP, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import EtcdMessageConverter
-from kube.etcd.client.errors import AccessDeniedError, PermissionDeniedError, RequestErrorContext
+from kube.etcd.client.errors import (
+    AccessDeniedError,
+    CompactionDeniedError,
+    PermissionDeniedError,
+    RequestErrorContext,
+)
 from kube.etcd.client.scopes import Scope, iter_shared_scopes
 from kube.etcd.client.watches import WatchManager
 from kube.etcd.protobuf import messages
@@ -158,7 +163,10 @@ class Etcd3Store(StoreClient):
     async def compact(self, revision: int) -> None:
         request = messages.CompactionRequest(revision=revision)
         asked = RequestErrorContext(revision=revision)
-        await self._client.call(KV + "Compact", request, asked, is_write=True)
+        try:
+            await self._client.call(KV + "Compact", request, asked, is_write=True)
+        except PermissionDeniedError as error:
+            raise CompactionDeniedError(error.detail) from None
         self._client.record_compaction(revision)
 
     # ---- reads

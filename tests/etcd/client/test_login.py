@@ -8,7 +8,10 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
+from kube.apiserver.storage.compaction import StoreCompactor
+from kube.base.clock import SystemClock
 from kube.etcd.client.config import parse_url
+from kube.etcd.server.kv_service import KVService
 from kube.etcd.server.maintenance_service import MaintenanceService
 from kube.etcd.server.status import RpcError
 from kube.store.errors import Code
@@ -117,3 +120,16 @@ async def test_without_permission_the_status_is_taken_from_other_answers(
         found, expected = await store.status(), await source.status()
     assert (found.member, found.leader) == (expected.member, expected.leader)
     assert (found.revision, found.keys, found.raft_term) == (2, 1, expected.raft_term)
+
+
+async def test_a_user_who_may_not_compact_is_told_once_what_helps(monkeypatch, caplog) -> None:
+    async def refuse(service: KVService, request: object) -> None:
+        raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: permission denied")
+
+    monkeypatch.setattr(KVService, "compact", refuse)
+    async with member() as (_, address), connected(parse_url(f"etcd://{address}")) as store:
+        compactor = StoreCompactor(store, SystemClock(), interval=0)
+        for _ in range(3):
+            await compactor.compact_if_needed()
+    assert caplog.text.count("--auto-compaction-retention") == 1
+    assert "grant-permission" not in caplog.text

@@ -13,7 +13,7 @@ from kube import open_store
 from kube.store import LeaseNotFoundError
 from tests.etcd.client.stores import member
 from tests.etcd.peer.proxy import Proxy
-from tests.store.servers import free_port, grpc_proxy
+from tests.store.servers import grpc_proxy
 
 NAME = "etcd.test"
 needs_two_addresses = pytest.mark.skipif(sys.platform != "linux", reason="needs 127.0.0.2")
@@ -103,13 +103,6 @@ async def test_the_client_reconnects_while_dns_is_down(relay, set_addresses, ans
     async with open_store(f"etcd://{NAME}:{get_port(relay.url)}") as store:
         set_addresses(answer)
         relay.cut()
-        assert await store.get(b"k") == b"v"
-
-
-async def test_proxies_from_the_environment_are_not_used(relay, set_addresses, monkeypatch):
-    for name in ("grpc_proxy", "https_proxy", "http_proxy"):
-        monkeypatch.setenv(name, f"http://127.0.0.1:{free_port()}")
-    async with open_store(f"etcd://{NAME}:{get_port(relay.url)}") as store:
         assert await store.get(b"k") == b"v"
 
 

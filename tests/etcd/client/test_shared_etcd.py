@@ -8,8 +8,10 @@ from collections.abc import Iterator
 import pytest
 
 from kube import Cluster, open_store
+from kube.apiserver.storage.compaction import StoreCompactor
+from kube.base.clock import SystemClock
 from kube.etcd.client.errors import AccessDeniedError
-from kube.store.errors import LockLostError
+from kube.store.errors import CompactedError, LockLostError
 from tests.etcd.client.test_login import etcdctl
 from tests.etcd.client.test_progress import reach
 from tests.store.servers import DEBIAN, DISTRO, Server, etcd
@@ -85,6 +87,21 @@ async def test_a_cluster_runs_with_a_grant_for_its_prefix(endpoint: str) -> None
     async with Cluster(nodes=1, store=f"etcd://app:pw@{endpoint}/app/") as cluster:
         assert len(await cluster.client.list("nodes")) == 1
         assert (await cluster.store.status()).keys
+
+
+async def test_a_user_with_one_prefix_compacts_or_is_told_once_what_helps(endpoint: str, caplog) -> None:
+    async with open_store(f"etcd://app:pw@{endpoint}/app/") as store:
+        compactor = StoreCompactor(store, SystemClock(), interval=0)
+        first = await store.put(b"/key", b"")
+        for _ in range(3):
+            await store.put(b"/key", b"")
+            await compactor.compact_if_needed()
+        try:
+            await store.range(b"/key", revision=first.revision)
+        except CompactedError:
+            assert "refuses" not in caplog.text
+        else:
+            assert caplog.text.count("--auto-compaction-retention") == 1
 
 
 def read_metric(server: Server, name: str) -> float:
