@@ -332,7 +332,13 @@ class Cluster:
 
     async def _register(self, store: Store, rng: SeededRandom) -> Registration:
         registration = await register_control_plane_instance(
-            self.config, store, self._session, self.system.clock, rng, directory=self._cluster_store.directory
+            self.config,
+            store,
+            self._session,
+            self.system.clock,
+            rng,
+            directory=self._cluster_store.directory,
+            reader=self.reader,
         )
         if self.config.is_store_shared:
             self._registry = registration.registry

@@ -124,12 +124,19 @@ def _inherit_nodes(
 
 class ControlPlaneRegistry:
     """One control plane's access to the registry. ``session`` holds the store lease that shows that this process
-    is alive. It is None if no other process can use the store. Methods raise StoreError.
+    is alive. It is None if no other process can use the store. ``list_bound_nodes`` returns the names of the
+    nodes to which volumes are bound. Methods raise StoreError.
     """
 
     def __init__(
-        self, store: Store, session: KeepAliveLeaseSession | None, clock: Clock, own: ControlPlaneRegistration
+        self,
+        store: Store,
+        session: KeepAliveLeaseSession | None,
+        clock: Clock,
+        own: ControlPlaneRegistration,
+        list_bound_nodes: Callable[[], Awaitable[set[str]]],
     ) -> None:
+        self._list_bound_nodes = list_bound_nodes
         self.own = own
         self._store = store
         self._session = session
@@ -148,9 +155,12 @@ class ControlPlaneRegistry:
             # The first control plane takes over any existing Nodes. They may come from an earlier release.
             existing = await self._list_keys(NODE_KEY_PREFIX) if table else set()
             others = [each for each in table if each is not before]
+            if others:
+                # A name outlasts its Node while volumes are bound to it, because their directory may return.
+                existing |= await self._list_bound_nodes()
             absent = await self._select_absent(others)
             peers = [each for each in others if each not in absent]
-            # A stopped control plane stays only while it has Nodes.
+            # A stopped control plane stays only while it has Nodes or volumes.
             trimmed = (each.without_nodes(each.list_node_names() - existing) for each in absent)
             peers += [each for each in trimmed if each.list_node_names()]
             if before is not None:
@@ -284,6 +294,11 @@ class ControlPlaneRegistry:
             raise ConfigurationError(
                 f"the files of the node {min(existing)} are in another data directory ({where}): start with that "
                 "one, or choose another name. If the directory is lost, delete the Node"
+            )
+        if has_files and (bound := names & await self._list_bound_nodes()):
+            raise ConfigurationError(
+                f"volumes are bound to the node {min(bound)}, and their files are in another data directory "
+                f"({where}): start with that one, or choose another name. If the directory is lost, delete their PVCs"
             )
 
     async def _find_predecessor(self, table: Table, former_place: str) -> ControlPlaneRegistration | None:

@@ -175,15 +175,16 @@ class ClusterNodes:
             self.programs.recover(self._config.nodes_dir, list(await self._list_with_retry(Pod)))
 
     async def check_volume_files(self, *, has_peers: bool) -> None:
-        from kube.cluster.volume_files import check_volume_files  # noqa: PLC0415  # lazy import: only restarts need it
+        from kube.cluster import volume_files  # noqa: PLC0415  # lazy import: only restarts need it
 
         volumes = await self._list_with_retry(PersistentVolume)
         pods = await self._list_with_retry(Pod) if volumes else ()
         own = None
         if has_peers:
-            names = {each.node_name for each in self.configs}
-            own = [each for each in await self._list_with_retry(Node) if each.metadata.name in names]
-        await check_volume_files(self._config, self._store, volumes, pods, own)
+            configs = (*self.configs, *await self.find_autoscaled_nodes())
+            own = volume_files.list_own_nodes(configs, await self._list_with_retry(Node))
+        missing = await volume_files.check_volume_files(self._config, self._store, volumes, pods, own)
+        await volume_files.record_missing_files(self._api.reader, missing)
 
     async def record_programs(self) -> None:
         """Stores which images have programs, if the nodes of another process could ever see this cluster."""

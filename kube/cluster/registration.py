@@ -3,16 +3,22 @@ election identity.
 """
 
 from collections.abc import Collection, Sequence
+from functools import partial
 from socket import gethostname
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from kube.actors.elected import LeaderElectionSettings, new_leader_election_identity
+from kube.api.helpers.volume_files import list_volume_nodes
+from kube.api.helpers.volumes import BOUND
+from kube.api.types.core_v1 import PersistentVolume
+from kube.apimachinery.errors import ApiError
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.process.pids import unique_process_id
+from kube.client.typed import TypedClient
 from kube.cluster.config import ClusterConfig
 from kube.cluster.control_planes import (
     DIRECTORY_PLACE_PREFIX,
@@ -20,6 +26,7 @@ from kube.cluster.control_planes import (
     ControlPlaneRegistration,
     ControlPlaneRegistry,
 )
+from kube.cluster.nodes import list_with_retry
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
 
@@ -56,6 +63,7 @@ async def register_control_plane_instance(
     rng: SeededRandom,
     *,
     directory: "DirectoryIdentity | None",
+    reader: TypedClient,
 ) -> Registration:
     identity = new_leader_election_identity(rng.fork("identity"))
     result = Registration(
@@ -69,7 +77,9 @@ async def register_control_plane_instance(
             place = DIRECTORY_PLACE_PREFIX + directory.id
         location = gethostname() if config.data_dir is None else f"{gethostname()}:{str(config.data_dir)!r}"
         me = ControlPlaneRegistration(identity=identity, place=place, process=process, location=location)
-        registry = result.registry = ControlPlaneRegistry(store, session, clock, me)
+        registry = result.registry = ControlPlaneRegistry(
+            store, session, clock, me, partial(_list_bound_nodes, reader)
+        )
         await registry.register(len(config.runtimes_by_node_index()), former_place)
         result.configs = config.node_configs(registry.own.assigned_node_indexes())
         result.node_names = registry.own.list_node_names()
@@ -80,3 +90,11 @@ async def register_control_plane_instance(
             identity=identity, config=election, predecessors=result.predecessors
         )
     return result
+
+
+async def _list_bound_nodes(reader: TypedClient) -> set[str]:
+    try:
+        volumes = await list_with_retry(reader, PersistentVolume)
+    except ApiError:  # an undecodable object must not block the start, and kubelets still check for the files
+        return set()
+    return {name for each in volumes if each.status.phase == BOUND for name in list_volume_nodes(each)}

@@ -26,11 +26,17 @@ from tests.cluster.harness import EPOCH, NO_SPACE, on_virtual_time, open_virtual
 from tests.platforms import needs
 
 
+async def list_no_nodes():
+    return set()
+
+
 async def register(store, identity, place="", *, nodes=1, former_place="", session=None, **fields):
     """Without a ``session``, nothing renews the lease, as after a kill."""
     clock = LoopClock(EPOCH)
     own = ControlPlaneRegistration(identity=identity, place=place or identity, **fields)
-    registry = ControlPlaneRegistry(store, session or KeepAliveLeaseSession(store, clock), clock, own)
+    registry = ControlPlaneRegistry(
+        store, session or KeepAliveLeaseSession(store, clock), clock, own, list_no_nodes
+    )
     await registry.register(nodes, former_place)
     return registry
 
@@ -135,7 +141,7 @@ async def test_the_only_user_of_a_store_waits_for_no_lease_and_may_take_any_node
         await register(store, "directory:a")
         await put_nodes(store, "node-1")
         own = ControlPlaneRegistration(identity="new", place=IN_STORE_PROCESS)
-        new = ControlPlaneRegistry(store, None, LoopClock(EPOCH), own)
+        new = ControlPlaneRegistry(store, None, LoopClock(EPOCH), own, list_no_nodes)
         async with asyncio.timeout(1):
             await new.register(1)
             assert await new.is_alone()

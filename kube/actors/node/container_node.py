@@ -182,7 +182,9 @@ class ContainerNodeFactory:
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
-                self._folder.ensure_node_dir(VOLUMES_DIR_NAME), router.remove_directories
+                self._folder.ensure_node_dir(VOLUMES_DIR_NAME),
+                router.remove_directories,
+                is_lasting=self._folder.kept is not None,
             )
             if self._proxy is not None:
                 self._system.components.spawn(

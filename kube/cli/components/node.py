@@ -163,11 +163,7 @@ async def _warn_of_missing_volumes(client: TypedClient, name: str, folder: Path)
         return
     pods = await client.list(Pod, field_selector=f"spec.nodeName={name}")
     if claims := sorted({key for pod in pods if pod.status.start_time for key in pod_pvc_keys(pod)}):
-        warn(
-            [
-                f"{folder} has no files for {', '.join(claims)}, so pods get empty volumes: use the node's earlier --data-dir"
-            ]
-        )
+        warn([f"{folder} has no files for {', '.join(claims)}: use the node's earlier --data-dir"])
 
 
 def lock_node_directory(path: Path, name: str, stack: AsyncExitStack) -> Path:

@@ -19,7 +19,7 @@ from kube.api.helpers.volumes import (
     pv_storage_class,
     with_claim_ref,
 )
-from kube.api.types.core_v1 import ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod
+from kube.api.types.core_v1 import Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.client.events import NORMAL, WARNING
@@ -43,6 +43,7 @@ from kube.controllers.volume.migration import (
     with_volume_migration_metadata,
 )
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_pod_terminated
+from kube.controllers.volume.stranded_pods import StrandedPodReporter
 
 UNBOUND = "unbound"
 """An index of unbound PVCs. The index key is the requested volume name if there is one, and otherwise the
@@ -85,6 +86,7 @@ class PersistentVolumeController:
         self._volumes = environment.listers.lister(PersistentVolume)
         self._classes = environment.listers.lister(StorageClass)
         self._pods = environment.listers.lister(Pod)
+        self._stranded = StrandedPodReporter(environment)
         self._meter = ControllerMetrics(environment.metrics, "retroactive_storageclass")
         register_volume_metrics(environment.metrics, self._volumes, self._claims)
 
@@ -97,7 +99,8 @@ class PersistentVolumeController:
                 {OF_CLAIM: _claim_key, FREE: _index_unclaimed_by_class},
             ),
             Watch(StorageClass, self._queue_keys_for_storage_class_change),
-            Watch(Pod, None, INDEX),
+            Watch(Pod, self._stranded.queue_keys_for_new_pod, INDEX),
+            Watch(Node, self._stranded.queue_keys_for_deleted_node),
         )
 
     def _queue_keys_for_pvc_change(
@@ -137,6 +140,7 @@ class PersistentVolumeController:
         if "/" in key:
             claim = self._claims.get_by_key(key)
             if claim is not None:
+                self._stranded.report_pods(claim)
                 await self._sync_claim(claim)
         elif (volume := self._volumes.get_by_key(key)) is not None:
             await self._sync_volume(volume)

@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 
 from msgspec.structs import replace
 
+from kube.api.helpers.volume_files import FILES_MISSING
 from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, PodStatus
 from kube.kubelet import events
@@ -111,12 +112,15 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
         # The container's ``env`` can refer to the variables in ``services`` with ``$(NAME)``.
         own = await make_environment_variables(container, facts, objects.reader, from_file, services)
         variables = {**services, **defaults, **own}
+        mounts = await self._volumes.set_up_container_mounts(container, facts, variables, objects)
+        for warning in self._volumes.pop_warnings(facts.pod.metadata.uid):
+            self._node.record_warning(events.pod_reference(facts.pod), FILES_MISSING, warning)
         return replace(
             config,
             command=expand_variables_in_all(container.command, variables),
             args=expand_variables_in_all(container.args, variables),
             envs=tuple(variables.items()),
-            mounts=await self._volumes.set_up_container_mounts(container, facts, variables, objects),
+            mounts=mounts,
             ports=tuple((port.name, port.container_port) for port in container.ports),
         )
 

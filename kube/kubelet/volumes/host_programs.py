@@ -15,13 +15,10 @@ from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.volumes.files import mount_path
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, VolumeManager
+from kube.kubelet.volumes.missing_files import open_volume_directory
 from kube.kubelet.volumes.plugins.claim import get_claim_name
 from kube.kubelet.volumes.plugins.interface import MountSource
-from kube.kubelet.volumes.provisioned import (
-    ProvisionedVolumes,
-    program_directory_name,
-    provisioned_directory_name,
-)
+from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 from kube.kubelet.volumes.sub_paths import sub_path_error
 
 
@@ -46,11 +43,7 @@ class HostProgramVolumeManager(VolumeManager):
         self, volume: Volume, facts: PodRuntimeInfo, folder: Path
     ) -> MountSource | None:
         if claim := get_claim_name(facts.pod, volume):
-            return MountSource(
-                await self._ensure_claim_directory(
-                    facts.pod, claim, is_ephemeral=volume.ephemeral is not None
-                )
-            )
+            return await self._set_up_claim(facts.pod, claim, is_ephemeral=volume.ephemeral is not None)
         if volume.empty_dir is None:
             return None
         folder.mkdir(parents=True, exist_ok=True)  # noqa: ASYNC240  # one short system call
@@ -71,7 +64,7 @@ class HostProgramVolumeManager(VolumeManager):
                 raise ValueError(f"the hostPath {path} does not exist on this machine: create it")
             yield Mount(mount_path(mount), str(_ensure_sub_path(path, mount.sub_path)))
 
-    async def _ensure_claim_directory(self, pod: Pod, claim_name: str, *, is_ephemeral: bool) -> Path:
+    async def _set_up_claim(self, pod: Pod, claim_name: str, *, is_ephemeral: bool) -> MountSource:
         claim = await self._client.get(PersistentVolumeClaim, claim_name, namespace=pod.metadata.namespace)
         owners = [each.uid for each in claim.metadata.owner_references if each.controller]
         if is_ephemeral and pod.metadata.uid not in owners:
@@ -83,7 +76,10 @@ class HostProgramVolumeManager(VolumeManager):
             raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
         if not provisioned_directory_name(volume):
             self.substituted.setdefault(pod.metadata.uid, set()).add(volume.metadata.name)
-        return await self._open_volumes().use_directory(program_directory_name(volume))
+        path, warning = await open_volume_directory(
+            self._client, self._open_volumes(), claim, volume, pod.metadata.name
+        )
+        return MountSource(path, warning=warning)
 
     async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:
         assert source.path is not None
@@ -136,7 +132,13 @@ def open_provisioned_volumes(
     directories: PodDirectories, record_use: Callable[[str], Awaitable[None]] | None = None
 ) -> ProvisionedVolumes:
     folder = directories.ensure_volumes_dir()
-    return ProvisionedVolumes(folder, _remove_directory, former=folder, record_use=record_use)
+    return ProvisionedVolumes(
+        folder,
+        _remove_directory,
+        former=folder,
+        record_use=record_use,
+        is_lasting=directories.kept is not None,
+    )
 
 
 async def _remove_directory(path: Path) -> None:

@@ -5,7 +5,7 @@ Semantics: pkg/kubelet/volumemanager, and ``makeMounts`` of pkg/kubelet/kubelet_
 
 import shutil
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from math import inf
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -56,6 +56,7 @@ class _PodVolumes:
     def __init__(self, facts: PodRuntimeInfo) -> None:
         self.facts = facts
         self.sources: dict[str, MountSource] = {}
+        self.warnings: list[str] = []
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
@@ -162,7 +163,15 @@ class VolumeManager(ABC):
                 raise VolumeError(references.mount_failed_message(name, [str(error)])) from None
             if source is not None:
                 mounted.sources[name] = source
+                if source.warning:
+                    mounted.warnings.append(source.warning)
         return source
+
+    def pop_warnings(self, uid: str) -> Iterator[str]:
+        """Yields a message for each of the pod's volumes that was set up without its earlier files."""
+        mounted = self._pods.get(uid)
+        while mounted is not None and mounted.warnings:
+            yield mounted.warnings.pop(0)
 
     async def _build_container_mount(
         self,

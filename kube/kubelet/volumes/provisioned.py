@@ -18,6 +18,7 @@ class ProvisionedVolumes:
     - ``remove``: a function that deletes directories regardless of who owns their files. It raises
       RuntimeServiceError.
     - ``record_use``: a function that gets the name of each directory that a program mounts.
+    - ``is_lasting``: whether ``folder`` is in a data directory.
     """
 
     def __init__(
@@ -26,7 +27,10 @@ class ProvisionedVolumes:
         remove: Callable[..., Awaitable[None]],
         former: Path = Path(LOCAL_PATH),
         record_use: Callable[[str], Awaitable[None]] | None = None,
+        *,
+        is_lasting: bool = False,
     ) -> None:
+        self.is_lasting = is_lasting
         self.folder = folder
         self._remove = remove
         self._former = former
@@ -43,7 +47,7 @@ class ProvisionedVolumes:
         except PermissionError:  # the directory belongs to another user
             return None
 
-    def ensure_directory(self, name: str) -> Path:
+    async def use_directory(self, name: str) -> Path:
         """Creates and returns a volume's directory. Every user in a pod can write to it, but other host users
         can't reach it. Raises OSError.
         """
@@ -53,11 +57,6 @@ class ProvisionedVolumes:
             self.folder.mkdir(mode=0o700, exist_ok=True)
             path.mkdir()
             path.chmod(0o777)  # make it world-writable, regardless of the umask
-        return path
-
-    async def use_directory(self, name: str) -> Path:
-        """Like ``ensure_directory``, but also records that the volume has files."""
-        path = self.ensure_directory(name)
         if self._record_use is not None:
             await self._record_use(name)
         return path

@@ -103,11 +103,12 @@ async def test_a_restart_warns_if_the_files_of_claims_are_gone(tmp_path, caplog)
         volumeMounts=MOUNTS,
     )
     settings = {"data_dir": tmp_path, "programs": {"web": idle}, "manifests": [CLAIM, pod]}
-    for is_warned in (False, True):
-        async with Cluster(**settings) as cluster:
-            await cluster.client.wait_for("pod/web")
-        assert ("pods get empty volumes" in caplog.text) == is_warned
-        shutil.rmtree(tmp_path / "nodes")
+    async with Cluster(**settings) as cluster:
+        await cluster.client.wait_for("pod/web")
+    assert "are missing" not in caplog.text
+    shutil.rmtree(tmp_path / "nodes")
+    async with Cluster(**settings):
+        assert "are missing" in caplog.text
 
 
 async def test_a_start_without_programs_names_each_lost_volume_and_stray_directory(tmp_path, caplog):

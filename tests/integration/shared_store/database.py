@@ -29,3 +29,15 @@ class Database:
 
     async def count_rows_at_next_start(self):
         return await asyncio.wait_for(self._row_counts.get(), 60)
+
+
+async def wait_for_missing_files(cluster, pod):
+    """Returns the message of the Event."""
+    async with asyncio.timeout(60):
+        while True:
+            for found in await cluster.client.list("pods", field_selector=f"metadata.name={pod}"):
+                selector = f"involvedObject.uid={found.metadata.uid}"
+                for event in await cluster.client.list("events", field_selector=selector):
+                    if "are missing" in event.message:
+                        return event.message
+            await asyncio.sleep(0.05)

@@ -19,7 +19,7 @@ from kube.cluster.control_planes import LIVENESS_KEY_PREFIX
 from kube.cluster.node_owner import OWNER
 from kube.cri.programs.rule_syntax import build_rules
 from kube.store.wal.disk import DataDirectoryError
-from tests.integration.shared_store.database import Database, build_database
+from tests.integration.shared_store.database import Database, build_database, wait_for_missing_files
 
 pytestmark = pytest.mark.long
 
@@ -181,7 +181,7 @@ async def test_a_standalone_node_keeps_a_volume_until_that_is_deleted(tmp_path, 
         assert not is_node_ready(await client.get("node/a"))
         async with run_standalone_node(cluster, **options | {"folder": tmp_path / "other"}):
             assert "no files for default/data-db-0" in capsys.readouterr().err
-            assert await database.count_rows_at_next_start() == 1
+            assert "move them to" in await wait_for_missing_files(cluster, "db-0")
         async with run_standalone_node(cluster, **options):
             assert await database.count_rows_at_next_start() == 2
             assert "no files" not in capsys.readouterr().err

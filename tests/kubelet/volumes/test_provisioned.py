@@ -44,7 +44,7 @@ async def test_data_stays_until_its_released_volume_is_deleted_by_its_policy(
         folder = tmp_path / ("var" if is_old else "own") / f"pvc-{claim.metadata.uid}_default_data"
         if is_old:
             folder.mkdir(parents=True)
-        found = await resolve_pvc(client, "default", "data", no_program, volumes)
+        found = await resolve_pvc(client, "default", "data", no_program, volumes, pod_name="db")
     assert found == ResolvedVolume(folder, read_only=False, is_managed=is_old)
     assert volumes.list_orphaned_directories([]) == ([] if is_old else [folder.name])
     assert volumes.list_orphaned_directories([folder.name]) == []
@@ -63,3 +63,16 @@ async def test_data_stays_until_its_released_volume_is_deleted_by_its_policy(
         )
     await volumes.reclaim(released)
     assert not folder.exists()
+
+
+async def test_a_real_node_does_not_recreate_the_directory_of_a_volume_that_has_had_files(
+    tmp_path: Path,
+) -> None:
+    volumes = ProvisionedVolumes(tmp_path / "own", remove, tmp_path / "var", is_lasting=True)
+    async with Cluster(nodes=0, manifests=MANIFEST) as cluster:
+        await cluster.client.wait_for("pvc/data", "Bound")
+        found = await resolve_pvc(cluster.reader, "default", "data", no_program, volumes, pod_name="db")
+        found.path.rmdir()
+        with pytest.raises(ValueError, match=r"are missing.*pvc/data pod/db"):
+            await resolve_pvc(cluster.reader, "default", "data", no_program, volumes, pod_name="db")
+    assert not found.path.exists()

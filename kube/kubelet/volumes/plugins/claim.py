@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
+from kube.kubelet.volumes.missing_files import open_volume_directory
 from kube.kubelet.volumes.ownership import set_volume_ownership
 from kube.kubelet.volumes.plugins.host_path import ensure_host_path, resolve_host_path
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
@@ -40,13 +41,14 @@ async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> Moun
         get_claim_name(context.pod, volume),
         context.run,
         context.provisioned,
+        pod_name=metadata.name,
         extra_mounts=context.extra_mounts,
     )
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
         policy = None if security is None else security.fs_group_change_policy
         await asyncio.to_thread(set_volume_ownership, context.reach(found.path), context.group, policy=policy)
-    return MountSource(found.path, read_only=read_only, is_device=found.is_device)
+    return MountSource(found.path, read_only=read_only, is_device=found.is_device, warning=found.warning)
 
 
 class ResolvedVolume(NamedTuple):
@@ -56,6 +58,7 @@ class ResolvedVolume(NamedTuple):
     read_only: bool
     is_managed: bool = False
     is_device: bool = False
+    warning: str = ""
 
 
 async def resolve_pvc(
@@ -65,6 +68,7 @@ async def resolve_pvc(
     run: Run,
     provisioned: ProvisionedVolumes | None,
     *,
+    pod_name: str,
     extra_mounts: tuple[ExtraMount, ...] = (),
 ) -> ResolvedVolume:
     """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or RuntimeServiceError."""
@@ -77,7 +81,8 @@ async def resolve_pvc(
         if (former := provisioned.find_legacy_directory(name)) is not None:
             # Pods can write to a directory from an older release only if fsGroup is applied.
             return ResolvedVolume(former, read_only, is_managed=True)
-        return ResolvedVolume(provisioned.ensure_directory(name), read_only)
+        directory, warning = await open_volume_directory(client, provisioned, claim, volume, pod_name)
+        return ResolvedVolume(directory, read_only, warning=warning)
     if spec.host_path is not None:
         path, is_locked = resolve_host_path(spec.host_path.path, extra_mounts)
         return ResolvedVolume(

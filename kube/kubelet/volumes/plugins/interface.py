@@ -34,10 +34,11 @@ class VolumeSetupContext(NamedTuple):
 
 class MountSource(NamedTuple):
     """What containers mount for a volume: a host path or an image. ``is_device`` means that the path is a raw
-    block device.
+    block device. ``warning`` says that the volume has lost its files.
     """
 
     path: Path | None = None
     image: ImageSpec | None = None
     read_only: bool = False
     is_device: bool = False
+    warning: str = ""

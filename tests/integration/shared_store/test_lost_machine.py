@@ -1,0 +1,143 @@
+"""A database never starts on an empty volume unannounced."""
+
+import asyncio
+import re
+from pathlib import Path
+
+import pytest
+
+from kube import Cluster, ConfigurationError, KubeletConfig, write_kubeconfig
+from tests.e2e.harness import first_kubectl
+from tests.integration.shared_store.database import Database, build_database, wait_for_missing_files
+
+pytestmark = pytest.mark.long
+
+GUIDE = Path(__file__).parents[3] / "docs/guides/high-availability.md"
+
+
+@pytest.fixture
+def database():
+    return Database()
+
+
+@pytest.fixture
+def machine(store, tmp_path, database):
+    def create(name, **settings):
+        return Cluster(store=store, data_dir=name and tmp_path / name, programs=database.programs, **settings)
+
+    return create
+
+
+async def write_first_rows(cluster, database, **options):
+    for name in ("db", "second"):
+        await cluster.client.apply(build_database(name, **options))
+        assert await database.count_rows_at_next_start() == 1
+
+
+async def delete_node(cluster, name):
+    await cluster.client.delete("node", name)
+    for pod in ("db-0", "second-0"):
+        await cluster.client.delete("pod", pod, grace_period_seconds=0)
+
+
+async def test_the_guides_procedure_discards_one_volume_and_the_directory_returns_with_the_other(
+    machine, database, tmp_path, caplog
+):
+    async def run_commands(block):
+        for line in block.splitlines():
+            arguments = ["--kubeconfig", tmp_path / "config", "--cache-dir", tmp_path, *line.split()[1:]]
+            process = await asyncio.create_subprocess_exec(first_kubectl(), *arguments)
+            assert await process.wait() == 0
+
+    section = GUIDE.read_text(encoding="utf-8").partition("## A lost machine")[2]
+    remove, discard = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    async with machine("lost") as lost:
+        await write_first_rows(lost, database)
+    async with machine("other", listen=("127.0.0.1", 0)) as other:
+        write_kubeconfig(tmp_path / "config", other.kubeconfig())
+        await run_commands(remove)
+        async with machine("replacement") as replacement:
+            assert set(replacement.nodes) == {"node-2"}
+            message = await wait_for_missing_files(other, "db-0")
+            assert str(tmp_path / "lost") in message
+            assert "start node-0 again with its data directory" in message
+            assert message.endswith(discard.strip())
+            await run_commands(discard)
+            assert await database.count_rows_at_next_start() == 1
+            (tmp_path / "lost").rename(tmp_path / "backup")
+            async with machine("backup") as returned:
+                assert set(returned.nodes) == {"node-0"}
+                assert await database.count_rows_at_next_start() == 2
+    assert re.search(r"data without a PersistentVolume is kept.*data-db-0", caplog.text)
+
+
+async def test_a_name_is_refused_until_the_last_volume_that_is_bound_to_it_is_deleted(machine, database):
+    async with machine("lost", nodes=[KubeletConfig(node_name="a")]) as lost:
+        await write_first_rows(lost, database)
+    async with machine("other") as other:
+        await delete_node(other, "a")
+        for name in ("db", "second"):
+            with pytest.raises(
+                ConfigurationError, match=r"volumes are bound to the node a.*delete their PVCs"
+            ):
+                await other.add_node("a")
+            volume = (await other.client.get(f"pvc/data-{name}-0")).spec.volume_name
+            await other.client.delete("statefulset", name)
+            await other.client.delete(f"pvc/data-{name}-0")
+            await other.client.wait_for_deletion("pv", volume)
+        await other.add_node("a")
+
+
+async def test_a_directory_that_returns_without_its_added_node_says_how_to_get_the_volumes(
+    machine, database, caplog
+):
+    async with machine("other") as other:
+        async with machine("lost") as lost:
+            await lost.add_node("a")
+            await write_first_rows(lost, database, node="a")
+        await delete_node(other, "a")
+        async with machine("lost") as returned:
+            assert caplog.text.count("are here, but its node a is not: add a node of that name") == 2
+            await returned.add_node("a")
+            assert [await database.count_rows_at_next_start() for _ in range(2)] == [2, 2]
+
+
+@pytest.mark.parametrize("kind", ["ReadWriteOnce", "ReadWriteMany", "of release 0.8.0"])
+async def test_pods_wait_until_missing_files_are_moved_back(machine, database, tmp_path, monkeypatch, kind):
+    monkeypatch.setattr("kube.kubelet.pods.kuberuntime.RETRY_SECONDS", 0.2)
+    is_old = kind == "of release 0.8.0"
+    async with machine("data") as cluster:
+        await write_first_rows(cluster, database, access="ReadWriteOnce" if is_old else kind)
+        if is_old:
+            for name in ("data-db-0", "data-second-0"):
+                await cluster.client.patch(
+                    "pvc", name, {"status": {"conditions": None}}, subresource="status"
+                )
+    folder = tmp_path / "data/nodes/persistent_volumes"
+    folder.rename(tmp_path / "away")
+    async with machine("data") as cluster:
+        for pod in ("db-0", "second-0"):
+            [files] = tmp_path.glob(f"away/*{pod}")
+            assert f"{folder / files.name}. To discard" in await wait_for_missing_files(cluster, pod)
+            files.rename(folder / files.name)
+            assert await database.count_rows_at_next_start() == 2
+
+
+@pytest.mark.parametrize("directory", [None, "new"])
+async def test_pods_whose_files_were_temporary_start_with_an_event(machine, database, directory):
+    async with machine(None) as cluster:
+        await write_first_rows(cluster, database)
+    async with machine(directory) as cluster:
+        for pod in ("db-0", "second-0"):
+            assert await database.count_rows_at_next_start() == 1
+            assert "starts on an empty volume" in await wait_for_missing_files(cluster, pod)
+
+
+async def test_pods_that_move_away_from_the_files_of_a_shared_volume_start_with_an_event(machine, database):
+    async with machine("lost") as lost:
+        await write_first_rows(lost, database, access="ReadWriteMany")
+    async with machine("other") as other:
+        await delete_node(other, "node-0")
+        for pod in ("db-0", "second-0"):
+            assert await database.count_rows_at_next_start() == 1
+            assert "starts on an empty volume" in await wait_for_missing_files(other, pod)
