@@ -10,6 +10,7 @@ import re
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from contextvars import Context
 from math import ceil
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, Union, get_args, get_origin
@@ -22,7 +23,9 @@ from kube.apimachinery import serializer
 from kube.apimachinery.arguments import Conversions, identity_converter
 from kube.apimachinery.errors import ApiError, InvalidError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions
+from kube.base.cache import LruCache
 from kube.base.durations import to_whole_seconds
+from kube.base.logging import USER, get_logger
 from kube.client import models
 
 _MAX_ERRORS_SHOWN: Final = 5
@@ -131,15 +134,18 @@ def warn_of_unknown_keys(obj: Any) -> None:
         _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
 
 
-def warn_about_unknown_fields(responses: Iterable[str], written: Any) -> None:
-    """Turns the server's unknown-field warnings into Python warnings that suggest the correct field name.
-    ``written`` is the object that the server stored.
+def report_server_warnings(responses: Iterable[str], written: Any, logged: LruCache[str, bool]) -> None:
+    """Turns unknown fields into Python warnings that suggest the correct name. ``written`` is the object that
+    the server stored, if any. Other warnings are logged once, because ``-W error`` must not turn them into failures.
     """
     for why in responses:
-        if unknown := _UNKNOWN_FIELD_PATTERN.search(why):
+        if written is not None and (unknown := _UNKNOWN_FIELD_PATTERN.search(why)):
             _warn_at_user_call_site(
                 f"{written.kind} is written without the {unknown[0]}{_suggest_field_name(type(written), unknown[1])}"
             )
+        elif not logged.get(why):
+            logged[why] = True
+            Context().run(get_logger(USER).warning, f"Warning: {why}")
 
 
 def _suggest_field_name(form: Any, path: str) -> str:

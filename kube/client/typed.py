@@ -537,7 +537,13 @@ class TypedClient:
         return self._get_transport_for(kind).call(request)
 
     def _send_collection_request(
-        self, verb: Verb, kind: Kind[T], namespace: str | None, options: RequestOptions
+        self,
+        verb: Verb,
+        kind: Kind[T],
+        namespace: str | None,
+        options: RequestOptions,
+        *,
+        warnings: Warnings = None,
     ) -> Coroutine[Any, Any, ObjectList[T]]:
         resource = self.resource(kind)
         request = Request(
@@ -546,6 +552,7 @@ class TypedClient:
             namespace=namespace or "",
             options=options,
             service_account=self.service_account,
+            warnings=warnings,
         )
         return self._get_transport_for(kind).call(request)
 

@@ -36,6 +36,7 @@ from kube.apimachinery.arguments import check_argument_types, find_misspelled_na
 from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.apiserver.webhook.in_process import InProcessWebhooks
+from kube.base.cache import LruCache
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
@@ -165,6 +166,7 @@ class Client(TypedClient):
         self._local_streams = streams
         self._documents = documents or {}
         self._webhooks = webhooks
+        self._logged_warnings: LruCache[str, bool] = LruCache(256)
         self._is_closed = False
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
@@ -552,6 +554,8 @@ class Client(TypedClient):
         """Deletes an object: ``delete(obj)`` or ``delete(Pod, "web")``. Returns the object if it still exists
         (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``,
         returns a NotFound Status if the object does not exist.
+
+        Unlike with kubectl, a Job's pods keep running unless you pass ``propagation_policy="Background"``.
         """
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
         await wait_for_time_to_convert(name, (self, resource.plural))
@@ -712,6 +716,8 @@ class Client(TypedClient):
                 raise ClientClosedError
             resource = await self.discover(kind)
             await self._warn_of_wildcard_namespace(namespace)
+            if resource.deprecation:  # this is the only warning that a server has for a watch
+                mistakes.report_server_warnings([resource.deprecation], None, self._logged_warnings)
             return Request(
                 verb="watch",
                 resource=resource,
@@ -1217,28 +1223,31 @@ class Client(TypedClient):
         except NotFoundError as error:
             mistakes.add_status_subresource_hint(error, self.resource(known), more.get("subresource", ""))
             raise
-        return (
-            result
-            if verb in ("get", "delete")
-            else self._report_warnings_and_track_crd(result, options, warnings)
-        )
+        if verb not in ("get", "delete"):
+            return self._report_warnings_and_track_crd(result, options, warnings)
+        if warnings:
+            mistakes.report_server_warnings(warnings, None, self._logged_warnings)
+        return result
 
     def _report_warnings_and_track_crd(
         self, written: Any, options: RequestOptions, warnings: list[str]
     ) -> Any:
         if warnings:
-            mistakes.warn_about_unknown_fields(warnings, written)
+            mistakes.report_server_warnings(warnings, written, self._logged_warnings)
         if type(written) is CustomResourceDefinition and not options.dry_run:
             self._kinds.add_pending_crd(written)
         return written
 
     async def _send_collection_request(
-        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
+        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions, **_: Any
     ) -> ObjectList[Any]:
         resource = await self.discover(kind)
+        warnings: list[str] = []
         listed = await super()._send_collection_request(
-            verb, get_user_class(kind) or resource, namespace, options
+            verb, get_user_class(kind) or resource, namespace, options, warnings=warnings
         )
+        if warnings:
+            mistakes.report_server_warnings(warnings, None, self._logged_warnings)
         if not listed.items:
             await self._warn_of_wildcard_namespace(namespace)
         items, has_more_pages, now = listed.items, bool(listed.continue_), self.clock.now()
