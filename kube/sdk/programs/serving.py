@@ -46,13 +46,13 @@ def accepts_arguments(function: Any, count: int) -> bool:
 async def _serve_wsgi(
     app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
 ) -> None:
-    from a2wsgi import WSGIMiddleware  # noqa: PLC0415  # lazy import: only WSGI needs it
+    from kube.sdk.programs.wsgi import WSGIAdapter  # noqa: PLC0415  # lazy import: only WSGI needs it
 
-    adapter = WSGIMiddleware(app)
+    adapter = WSGIAdapter(app, 10)
     try:
         await _serve_asgi(adapter, address, logger, is_killed)
     finally:
-        adapter.executor.shutdown(wait=False, cancel_futures=True)
+        adapter.close()
 
 
 async def _serve_aiohttp(
