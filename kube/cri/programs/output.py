@@ -2,6 +2,7 @@
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from contextvars import Context
 from functools import partial
 from math import inf
@@ -39,7 +40,16 @@ class ProgramOutput:
         self._reported[key] = now + _REPEAT_SECONDS
         self._report_times.append(now)
         what = "Further failures in this minute" if now - self._report_times[0] < 60 else "Repetitions"
-        log = partial(_log_error, f"{message}\n{what} are only in the pods' logs.")
+        self._log(get_logger(USER).error, f"{message}\n{what} are only in the pods' logs.")
+
+    def warn_once(self, key: object, message: str) -> None:
+        if self._reported.get(key) is None:
+            self._reported[key] = inf
+            self._log(get_logger(USER).warning, message)
+
+    def _log(self, write: Callable[[str], None], message: str) -> None:
+        # Without the context, the line does not name the reconcile that once created the pod as its cause.
+        log = partial(Context().run, write, message)
         if self.terminal is None:
             log()
         else:
@@ -49,11 +59,6 @@ class ProgramOutput:
         await self.followers.aclose()
         if self.terminal is not None:
             self.terminal.close()
-
-
-def _log_error(message: str) -> None:
-    # Without the context, the line does not name the reconcile that once created the pod as its cause.
-    Context().run(get_logger(USER).error, message)
 
 
 class ContainerOutput:

@@ -1,16 +1,21 @@
 """Checks that the programs, directories and modules of rules exist, before any pod needs them."""
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterable
+from itertools import pairwise
 from pathlib import Path
+from typing import Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.base.logging import USER, get_logger
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs import bootstrap, entry_points
 from kube.cri.programs.rules import ImageRule
+
+_SHELL_WORD_PATTERN: Final = re.compile(r"&&?|\|\|?|\S*;|[12&]?>\S*|<|\S*\$\{?[A-Z_]\S*")
 
 
 def check_rules(rules: Iterable[ImageRule], *, strict: bool = False) -> None:
@@ -20,6 +25,11 @@ def check_rules(rules: Iterable[ImageRule], *, strict: bool = False) -> None:
     """
     errors = []
     for rule in rules:
+        if word := _find_shell_syntax(rule):
+            get_logger(USER).warning(
+                f"the rule for {rule.image} runs without a shell, so {word} is a plain argument: "
+                "write sh -c '…' for a script, and $(NAME) for a variable of the pod"
+            )
         if problem := _find_problem(rule):
             message = f"the rule for {rule.image} can't run: {problem}"
             if strict or rule.app or rule.host_image or rule.directory or rule.venv:
@@ -28,6 +38,13 @@ def check_rules(rules: Iterable[ImageRule], *, strict: bool = False) -> None:
                 get_logger(USER).warning(message)
     if errors:
         raise ConfigurationError("\n".join(errors))
+
+
+def _find_shell_syntax(rule: ImageRule) -> str:
+    scripts = {word for option, word in pairwise(rule.argv) if re.fullmatch(r"-\w*[ce]", option)}
+    return next(
+        (each for each in rule.argv if each not in scripts and _SHELL_WORD_PATTERN.fullmatch(each)), ""
+    )
 
 
 def _find_problem(rule: ImageRule) -> str:

@@ -1,6 +1,8 @@
 """Lists the fields of a pod that have no effect on a coroutine or a host program. Does no I/O."""
 
+import re
 from collections.abc import Iterator, Mapping
+from pathlib import PurePath
 from typing import Final
 
 from kube.api.types.core_v1 import (
@@ -14,12 +16,13 @@ from kube.api.types.core_v1 import (
     SecurityContext,
     Volume,
 )
-from kube.cri.programs.rules import ProgramKind
+from kube.cri.programs.rules import ImageRule, ProgramKind
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.container import all_containers
 from kube.kubelet.volumes.files import mount_path
 from kube.kubelet.volumes.plugins.projected import has_projected_files
 
+_INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ruby|php|uv|celery|alembic")
 _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 
 
@@ -67,6 +70,28 @@ def iter_ignored_command(container: Container, kind: ProgramKind) -> Iterator[st
             yield "command has no effect"
         elif kind == "module":
             yield "command has no effect unless the rule is a host image"
+
+
+def describe_changed_command(container: Container, rule: ImageRule) -> str:
+    """Says how a rule's command displaces the pod's, and how to prevent that. Arguments may be secret, so it has none."""
+    if not rule.command:
+        return ""
+    program = PurePath(rule.argv[0]).name.removesuffix(".exe")
+    if container.command:
+        own = PurePath(container.command[0]).name
+        if rule.host_image or (len(rule.argv) == 1 and own == program):
+            return ""
+        return (
+            f"the rule's whole command replaces the first word of the pod's command ({own}): "
+            "to run the pod's command as it is written, set hostImage: true in the rule"
+        )
+    first = PurePath(container.args[0]).name if container.args else ""
+    if len(rule.argv) > 1 and (first == program or _INTERPRETER_PATTERN.fullmatch(first)):
+        return (
+            f"args are appended to the rule's command ({program}), as to an ENTRYPOINT: "
+            f"to run {first} instead, move them to command, and set hostImage: true in the rule"
+        )
+    return ""
 
 
 def iter_ignored_process_fields(container: Container, kind: ProgramKind) -> Iterator[str]:

@@ -41,6 +41,16 @@ class UnsupportedFieldReporter:
             if rule is None:
                 continue
             programs[container.name] = rule.kind
+            if changed := unsupported.describe_changed_command(container, rule):
+                found.append(f"in {container.name}, {changed}")
+            # Such a pod can succeed without its work, so an Event is too easy to miss.
+            if rule.is_process and (
+                text := changed or "".join(unsupported.iter_ignored_command(container, rule.kind))
+            ):
+                self._programs.output.warn_once(
+                    (container.image, container.name, text),
+                    f"In {pod.metadata.name}/{container.name}, {text}",
+                )
             is_restricted = rule.is_process and not rule.host_image
             if is_restricted and (dropped := await self._list_dropped_variables(pod, container)):
                 found.append(
