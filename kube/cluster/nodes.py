@@ -445,7 +445,7 @@ class ClusterNodes:
 
     async def stop_programs(self) -> None:
         if self._programs is not None:
-            await self._programs.runner.stop_all(self._config.shutdown_grace_period)
+            await self._programs.runner.stop_all()
 
     async def aclose(self) -> None:
         """Stops all containers, and then the host programs."""

@@ -3,7 +3,7 @@
 uvloop forks the whole process to start a subprocess, which blocks the event loop for 10 ms in a process that
 runs a cluster. Python's subprocess module avoids copying the process by using vfork.
 
-It also works on Windows' selector loop, where asyncio can't start processes. On Windows, stdin can't be a pipe.
+It also works on Windows' selector loop, where asyncio can't start processes. On Windows, only ``write_input`` can write to stdin.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 import threading
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import IO, Any, cast
@@ -42,6 +43,30 @@ class _UvloopPipe:
                     "this version of uvloop does not close the descriptors of pipes itself, so each child "
                     "process leaks some. Use uvloop 0.23 or a newer kube-actors."
                 )
+
+
+class _ThreadReadTransport(asyncio.ReadTransport):
+    """Lets a StreamReader pause the thread that feeds it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.may_read = threading.Event()
+        self.may_read.set()
+        self._is_closed = False
+
+    def pause_reading(self) -> None:
+        if not self._is_closed:
+            self.may_read.clear()
+
+    def resume_reading(self) -> None:
+        self.may_read.set()
+
+    def is_closing(self) -> bool:
+        return self._is_closed
+
+    def close(self) -> None:
+        self._is_closed = True
+        self.may_read.set()
 
 
 def _is_uvloop(loop: asyncio.AbstractEventLoop) -> bool:
@@ -86,7 +111,7 @@ class Process:
 
     async def connect_stdio_pipes(self) -> None:
         running = self._running
-        if running.stdin is not None:
+        if running.stdin is not None and os.name != "nt":
             transport, protocol = await self._loop.connect_write_pipe(
                 lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader()), self._wrap_pipe(running.stdin)
             )
@@ -106,8 +131,11 @@ class Process:
             return None
         reader = asyncio.StreamReader()
         if os.name == "nt":  # neither event loop can wait for an anonymous pipe
+            flow = _ThreadReadTransport()
+            reader.set_transport(flow)
+            self._transports.append(flow)
             threading.Thread(
-                target=self._copy_pipe, args=(pipe, reader), name="kube pipe", daemon=True
+                target=self._copy_pipe, args=(pipe, reader, flow), name="kube pipe", daemon=True
             ).start()
             return reader
         transport, _ = await self._loop.connect_read_pipe(
@@ -116,15 +144,35 @@ class Process:
         self._transports.append(transport)
         return reader
 
-    def _copy_pipe(self, pipe: IO[bytes], reader: asyncio.StreamReader) -> None:
+    def _copy_pipe(self, pipe: IO[bytes], reader: asyncio.StreamReader, flow: _ThreadReadTransport) -> None:
         """Runs in a thread. It waits for the loop after each chunk, so that a fast writer can't fill the memory."""
         delivered = threading.Semaphore(0)
         with pipe, suppress(RuntimeError):  # the loop is closed
-            while data := os.read(pipe.fileno(), 65536):
+            while not flow.is_closing() and (data := os.read(pipe.fileno(), 65536)):
                 self._loop.call_soon_threadsafe(reader.feed_data, data)
                 self._loop.call_soon_threadsafe(delivered.release)
                 delivered.acquire(timeout=1)
+                flow.may_read.wait()
             self._loop.call_soon_threadsafe(reader.feed_eof)
+
+    async def write_input(self, read: Callable[[], Awaitable[bytes]]) -> None:
+        """Copies to stdin, and closes it when ``read`` returns b"". Start the process with ``bufsize=0``."""
+        pipe = self._running.stdin
+        assert pipe is not None
+        with suppress(OSError):  # the process need not read all of its input
+            if self.stdin is None:
+                thread = ThreadPoolExecutor(1, "kube pipe")
+                try:
+                    while data := await read():
+                        await self._loop.run_in_executor(thread, pipe.write, data)
+                finally:
+                    thread.submit(pipe.close)
+                    thread.shutdown(wait=False)
+                return
+            while (data := await read()) and not self.stdin.is_closing():
+                self.stdin.write(data)
+                await self.stdin.drain()
+            self.stdin.close()
 
     def kill(self) -> None:
         self._running.kill()

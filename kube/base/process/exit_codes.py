@@ -1,6 +1,7 @@
-"""The exit codes that shells and container runtimes report for a process that a signal has ended."""
+"""The exit codes that shells and container runtimes report for a process that did not exit by itself."""
 
 from typing import Final
 
+START_ERROR_EXIT_CODE: Final = 128
 KILLED_EXIT_CODE: Final = 137
 TERMINATED_EXIT_CODE: Final = 143

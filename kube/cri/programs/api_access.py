@@ -37,9 +37,9 @@ def write_kubeconfig(
 
 
 def build_launcher_prefix(container: ContainerConfig, folder: Path) -> list[str]:
-    """Returns the words before a command that make the in-cluster configuration work, where that is possible."""
-    account = _find_service_account_dir(container)
-    if account is not None and sys.platform == "linux" and can_run_scripts():
+    """Returns the words before a command that start it through the ``launcher``, where that is possible."""
+    account = _find_service_account_dir(container) or ""
+    if sys.platform == "linux" and can_run_scripts():
         empty = folder / f"{container.name}.run"
         empty.mkdir(exist_ok=True)
         return [sys.executable, "-I", "-S", launcher.__file__, str(empty), account]

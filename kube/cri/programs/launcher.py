@@ -1,34 +1,54 @@
-"""Starts a pod's program with the service account files mounted at their standard path.
+"""Starts a pod's process on Linux, in the state that it would have in a container.
 
 Many Kubernetes clients look for credentials only in ``/var/run/secrets/kubernetes.io/serviceaccount``. This
 script mounts the pod's credentials there in a new mount namespace, and then execs the program. If mounting is
 not permitted, the program starts anyway.
 
-Arguments: an empty scratch directory, the service account directory, and the program with its arguments.
+Arguments: an empty scratch directory, the service account directory or "", and the program with its arguments.
 """
 
 import ctypes
 import os
+import signal
 import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 ACCOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
+MARK_VARIABLE: Final = "KUBE_CONTAINER_MARK"
+MARK_LIMIT: Final = 10
+"""RLIMIT_LOCKS, which Linux has not enforced since 2.4.25. See ``members``."""
+_START_ERROR_EXIT_CODE: Final = 128
 _NEW_MOUNTS, _NEW_USER = 0x0002_0000, 0x1000_0000
 _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 
 
 def main() -> None:
     empty, account, *program = sys.argv[1:]
-    # Ignore a failed mount, because the program can still authenticate with $KUBECONFIG.
-    with suppress(OSError):
-        _enter_new_mount_namespace()
-        _mount_service_account(Path(empty), account)
+    _store_mark()
+    if account:
+        # Ignore a failed mount, because the program can still authenticate with $KUBECONFIG.
+        with suppress(OSError):
+            _enter_new_mount_namespace()
+            _mount_service_account(Path(empty), account)
+    # An ignored signal stays ignored after exec. Python ignores SIGPIPE, and nohup SIGHUP.
+    for number in signal.valid_signals():
+        if signal.getsignal(number) is signal.SIG_IGN:
+            signal.signal(number, signal.SIG_DFL)
     try:
         os.execvp(program[0], program)  # noqa: S606  # the user configured this program
     except OSError as error:
-        sys.exit(f"{program[0]}: {error.strerror}")
+        sys.stderr.write(f"{program[0]}: {error.strerror}\n")
+        sys.exit(_START_ERROR_EXIT_CODE)
+
+
+def _store_mark() -> None:
+    if sys.platform == "linux" and (mark := os.environ.pop(MARK_VARIABLE, "")):
+        import resource  # noqa: PLC0415  # Windows lacks this module
+
+        with suppress(ValueError, OSError):  # the hard limit is lower
+            resource.setrlimit(MARK_LIMIT, (int(mark), resource.getrlimit(MARK_LIMIT)[1]))
 
 
 def _call_libc(name: str, *arguments: object) -> None:

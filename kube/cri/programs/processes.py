@@ -1,29 +1,29 @@
 """Runs the processes of containers on simulated nodes: their main processes, exec probes and hooks."""
 
-import asyncio
+import os
 import subprocess
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from typing import Any, Final
 
-from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.child import Process, start_process
 from kube.base.process.exit_codes import TERMINATED_EXIT_CODE
 from kube.base.process.pids import kill_group
 from kube.cri.interface import RESTART_POLICY, PodSandboxConfig, RuntimeServiceError
-from kube.cri.programs import control
+from kube.cri.programs import control, members
 from kube.cri.programs.api_access import build_launcher_prefix
 from kube.cri.programs.directories import PodDirectories
-from kube.cri.programs.log import Stream, copy_to_log
+from kube.cri.programs.launcher import MARK_VARIABLE
+from kube.cri.programs.log import copy_to_log
 from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.pipes import OutputCopy
 from kube.cri.programs.process_spec import ProcessSpec
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.running import ContainerProcessOrTask, CopyOutput, ProgramPod
-from kube.cri.programs.watchdog import Watchdog
+from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, ReadInput, WriteOutput
+from kube.cri.programs.watchdog import Watchdog, can_run_scripts
 
-_OUTPUT_DRAIN_TIMEOUT_SECONDS: Final = 1.0
-"""The seconds to wait for remaining output after a process exits. Its children may keep the pipes open."""
 _REWRITTEN: Final = "Rewritten"
 _PORT_IN_USE: Final = "PortInUse"
 _SERVICE_CREATED: Final = "ServiceCreatedLater"
@@ -54,12 +54,13 @@ class HostProcesses:
         message, is_warning = spec.describe_rewriting()
         if message:
             pod.record_event(program.config.name, _REWRITTEN, message, is_warning)
-        prefix = build_launcher_prefix(program.config, self._directories.ensure_pod_dir(pod.uid))
-        process = await self._spawn([*prefix, *spec.command], spec)
-        program.resources.callback(self._release, process)
+        program.mark = members.create_mark()
+        process = await self._spawn(spec.command, spec, pod, program)
         program.pid = process.pid
+        program.resources.callback(self._release, process)
+        program.resources.callback(_kill_container, program)
         if rule.host_image:
-            program.execute = partial(self._execute, spec, pod, program)
+            program.execute = partial(self._execute, spec=spec, pod=pod, program=program)
         return partial(self._monitor, process, spec, pod, program)
 
     # Preparation
@@ -136,14 +137,24 @@ class HostProcesses:
 
     # Running
 
-    async def _spawn(self, command: Sequence[str], spec: ProcessSpec) -> Process:
+    async def _spawn(
+        self,
+        command: Sequence[str],
+        spec: ProcessSpec,
+        pod: ProgramPod,
+        program: ContainerProcessOrTask,
+        stdin: int = subprocess.DEVNULL,
+    ) -> Process:
+        prefix = build_launcher_prefix(program.config, self._directories.ensure_pod_dir(pod.uid))
         self._watchdog.watch_directories(self._directories.temporary)
         try:
             process = await start_process(
+                *prefix,
                 *command,
-                env=spec.environment,
+                env=spec.environment | {MARK_VARIABLE: str(program.mark)},
                 cwd=spec.directory or None,
-                stdin=subprocess.DEVNULL,
+                bufsize=0,
+                stdin=stdin,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
                 start_new_session=True,
@@ -152,36 +163,12 @@ class HostProcesses:
             raise RuntimeServiceError(
                 f'failed to start the program "{command[0]}" on the host: {error}'
             ) from None
-        self._watchdog.watch_process(process.pid)
+        self._watchdog.watch_process(process.pid, program.mark)
         return process
 
     def _release(self, process: Process) -> None:
-        """A container's other processes end with its first one."""
-        with suppress(OSError):
-            kill_group(process.pid)
         process.close_pipes()
         self._watchdog.forget_process(process.pid)
-
-    async def _wait_for_exit(self, process: Process, copy: CopyOutput) -> int:
-        async def copy_stream(reader: asyncio.StreamReader | None, name: Stream) -> None:
-            assert reader is not None
-            try:
-                await copy(reader, name)
-            except ConnectionError:  # the client of kubectl exec has left
-                process.kill()
-
-        readers = [
-            self._tasks.start(copy_stream(process.stdout, "stdout"), name="stdout"),
-            self._tasks.start(copy_stream(process.stderr, "stderr"), name="stderr"),
-        ]
-        try:
-            code = await process.wait_for_exit()
-            for reader in readers:
-                await wait_for_task(reader, _OUTPUT_DRAIN_TIMEOUT_SECONDS)
-        finally:
-            for reader in readers:
-                reader.cancel()
-        return code if code >= 0 else 128 - code
 
     async def _monitor(
         self, process: Process, spec: ProcessSpec, pod: ProgramPod, program: ContainerProcessOrTask
@@ -189,7 +176,11 @@ class HostProcesses:
         if spec.unknown_hosts:
             watching = self._tasks.start(self._restart_for_new_service(spec, pod, program), name="peers")
             program.resources.callback(watching.cancel)
-        code = await self._wait_for_exit(process, lambda reader, name: copy_to_log(reader, program.log, name))
+        with closing(OutputCopy(process, self._tasks)) as output:
+            output.start(lambda reader, name: copy_to_log(reader, program.log, name))
+            code = await _wait_for_exit_code(process)
+            _kill_container(program)
+            await output.drain()
         # An interrupted init container or Job must not count as complete.
         program.exit_code = code or (TERMINATED_EXIT_CODE if program.is_interrupted else 0)
 
@@ -212,25 +203,40 @@ class HostProcesses:
 
     async def _execute(
         self,
+        words: Sequence[str],
+        read: ReadInput | None,
+        write: WriteOutput,
+        *,
         spec: ProcessSpec,
         pod: ProgramPod,
         program: ContainerProcessOrTask,
-        words: Sequence[str],
-        copy: CopyOutput,
     ) -> int:
         if not program.is_alive:
             raise RuntimeServiceError("the container is not running")
         command = spec.build_exec_command(words, lambda port: pod.host_ports.get(port, port))
-        process = await self._spawn(command, spec)
+        stdin = subprocess.DEVNULL if read is None else subprocess.PIPE
+        process = await self._spawn(command, spec, pod, program, stdin)
 
-        def kill(_: object) -> None:
-            process.kill()
+        def kill(_: object = None) -> None:
+            with suppress(OSError):
+                kill_group(process.pid)
 
         program.task.add_done_callback(kill)
         try:
-            return await self._wait_for_exit(process, copy)
+            with ExitStack() as streams:
+                output = streams.enter_context(closing(OutputCopy(process, self._tasks)))
+                output.start_for_client(write)
+                if read is not None:
+                    streams.callback(self._tasks.start(process.write_input(read), name="stdin").cancel)
+                code = await _wait_for_exit_code(process)
+                await output.drain()
+                return code
         finally:
             program.task.remove_done_callback(kill)
+            # A command's background processes run until the container exits, where their mark can be read.
+            has_finished = process.returncode is not None and process.returncode >= 0
+            if not has_finished or os.name == "nt" or not can_run_scripts():
+                kill()
             self._release(process)
             await process.wait()
 
@@ -238,3 +244,15 @@ class HostProcesses:
         await self._tasks.aclose()
         await self._control.aclose()
         await self._watchdog.aclose()
+
+
+async def _wait_for_exit_code(process: Process) -> int:
+    code = await process.wait_for_exit()
+    return code if code >= 0 else 128 - code
+
+
+def _kill_container(program: ContainerProcessOrTask) -> None:
+    """A container's other processes end with its first one."""
+    members.kill_members(program.mark)
+    with suppress(OSError):
+        kill_group(program.pid)

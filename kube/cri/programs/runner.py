@@ -205,13 +205,8 @@ class HostProgramRunner:
         for clean_up in context.cleanups:
             self._cleanups.start(clean_up(), name=context.name)
 
-    async def stop_all(self, grace_period: float | None = None) -> None:
-        """Terminates all programs at once, and kills those that are still running after two seconds. With
-        ``grace_period``, each pod first stops as if it had been deleted, within that many seconds.
-        """
-        if grace_period is not None:
-            stops = [pod.stop_gracefully for pod in self.pods.values() if pod.stop_gracefully is not None]
-            await asyncio.gather(*[stop(grace_period) for stop in stops])
+    async def stop_all(self) -> None:
+        """Terminates all programs at once, and kills those that are still running after two seconds."""
         await asyncio.gather(*[program.stop(STOP_SECONDS) for program in self._programs])
 
     async def aclose(self) -> None:

@@ -21,7 +21,8 @@ from kube.cri.programs.log import HostProgramContainerLog, Stream
 _KILL_SECONDS: Final = 5.0
 """The seconds to wait for a killed process."""
 
-CopyOutput = Callable[[asyncio.StreamReader, Stream], Awaitable[None]]
+WriteOutput = Callable[[bytes, Stream], Awaitable[None]]
+ReadInput = Callable[[], Awaitable[bytes]]
 
 
 class IncomingConnection(Protocol):
@@ -52,6 +53,8 @@ class ContainerProcessOrTask:
         self.task: asyncio.Task[None]
         self.pid = 0
         """The program's PID and process group ID, or 0 for a coroutine."""
+        self.mark = 0
+        """Identifies the container's processes. See ``members``."""
         self.virtual_process: VirtualProcess | None = None
         self.requested_ports: set[int] = set()
         """The pod's ports for which this program was given a host port."""
@@ -59,7 +62,7 @@ class ContainerProcessOrTask:
         """The connections that Services have forwarded to the program. They end with it."""
         self.fixed_ports: set[int] = set()
         """The ports that a host image keeps on the host, which were free at its start."""
-        self.execute: Callable[[Sequence[str], CopyOutput], Awaitable[int]] | None = None
+        self.execute: Callable[[Sequence[str], ReadInput | None, WriteOutput], Awaitable[int]] | None = None
         """Runs a further command in a host image, and returns its exit code. Raises RuntimeServiceError."""
         self.resources = ExitStack()
         """What is released when the program exits."""
@@ -146,7 +149,7 @@ class ContainerProcessOrTask:
 
 class ProgramPod(Struct, eq=False):
     """A pod in which at least one container has a program. Only simulated nodes set the fields from ``spec``
-    to ``stop_gracefully``.
+    to ``record_event``.
     """
 
     uid: str
@@ -159,8 +162,6 @@ class ProgramPod(Struct, eq=False):
     """The ports to which Services send this pod's traffic. The pod need not declare them."""
     record_event: Callable[[str, str, str, bool], None] = lambda *_: None
     """Takes a container's name, a reason, a message, and whether it is a warning."""
-    stop_gracefully: Callable[[float], Awaitable[None]] | None = None
-    """Runs the preStop hooks and stops the containers, within the given number of seconds."""
     host_ports: dict[int, int] = field(default_factory=dict)
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)

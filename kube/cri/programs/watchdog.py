@@ -27,7 +27,7 @@ class Watchdog:
             return
         # On Windows, asyncio's selector loop can't start processes.
         self._process = self._process or subprocess.Popen(  # noqa: S603  # the script is part of this package
-            (sys.executable, "-I", "-S", guard.__file__),
+            (sys.executable, "-I", "-S", guard.__file__, str(Path(__file__).parents[3]), *sys.path),
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
@@ -38,8 +38,8 @@ class Watchdog:
             self._directories.add(directory)
             self._send(f"d{directory}")
 
-    def watch_process(self, pid: int) -> None:
-        self._send(f"+{pid}")
+    def watch_process(self, pid: int, mark: int) -> None:
+        self._send(f"+{pid} {mark}")
 
     def forget_process(self, pid: int) -> None:
         self._send(f"-{pid}")

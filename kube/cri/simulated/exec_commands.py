@@ -11,7 +11,7 @@ from kube.base.clock import Clock
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError, RuntimeServiceError
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.log import Stream
-from kube.cri.programs.running import CopyOutput
+from kube.cri.programs.running import WriteOutput
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, CommandEffects, simulate_command
 
 _MAX_OUTPUT_BYTES: Final = 10 * 1024
@@ -59,14 +59,13 @@ def _has_file(container: ContainerConfig, path: str) -> bool:
 
 
 async def run_command(
-    execute: Callable[[CopyOutput], Awaitable[int]], timeout_seconds: float
+    execute: Callable[[WriteOutput], Awaitable[int]], timeout_seconds: float
 ) -> ExecSyncResponse:
     """Raises ExecTimeoutError."""
     output = {"stdout": b"", "stderr": b""}
 
-    async def collect(reader: asyncio.StreamReader, name: Stream) -> None:
-        while data := await reader.read(_MAX_OUTPUT_BYTES):
-            output[name] = (output[name] + data)[:_MAX_OUTPUT_BYTES]
+    async def collect(data: bytes, name: Stream) -> None:
+        output[name] = (output[name] + data)[:_MAX_OUTPUT_BYTES]
 
     try:
         async with asyncio.timeout(timeout_seconds or None):

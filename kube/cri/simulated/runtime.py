@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
-from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.process.exit_codes import KILLED_EXIT_CODE, START_ERROR_EXIT_CODE
 from kube.base.version import VERSION
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import (
@@ -348,7 +348,17 @@ class SimulatedRuntime:
         assert rule is not None
         if rule.address:
             return False
-        container.program = await programs.start(rule, pod, config, partial(self._on_program_exit, container))
+        try:
+            container.program = await programs.start(
+                rule, pod, config, partial(self._on_program_exit, container)
+            )
+        except RuntimeServiceError as error:
+            container.behaviour = replace(container.behaviour, termination_message=str(error))
+            self._processes.exit_and_notify(container, START_ERROR_EXIT_CODE, "StartError")
+            programs.output.report_failure(
+                (config.image, str(error)), f"The container {pod.name}/{config.name} can't start: {error}"
+            )
+            raise
         if container.program.exit_code is None:
             self._processes.mark_running(container)
         return True
@@ -414,7 +424,7 @@ class SimulatedRuntime:
         container = self.get_container(container_id)
         config = container.config
         if container.program is not None and container.program.execute is not None:
-            return await exec_commands.run_command(partial(container.program.execute, cmd), timeout)
+            return await exec_commands.run_command(partial(container.program.execute, cmd, None), timeout)
         if config is None:
             return ExecSyncResponse()
         return await exec_commands.interpret_command(tuple(cmd), config, timeout, self._clock)

@@ -47,11 +47,14 @@ class SimulatedStreams:
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         container = self._runtime.get_container(container_id)
         if container.program is not None and container.program.execute is not None:
-            if terminal.has_stdin:
+            if terminal.has_stdin and terminal.is_tty:
                 raise RuntimeServiceError(
-                    "a host image on a simulated node takes no input: leave out -i and -t"
+                    "a host image on a simulated node has no terminal: leave out -t, or use --runtime process"
                 )
-            return await container.program.execute(command, partial(_copy_to_terminal, terminal))
+            read = terminal.read if terminal.has_stdin else None
+            return await container.program.execute(
+                command, read, lambda data, stream: terminal.write(data, error=stream == "stderr")
+            )
         answers = container.behaviour.exec
         return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
 
@@ -71,8 +74,3 @@ class SimulatedStreams:
             number = max(number, log.available_line_range().start)
             await terminal.write(log.read_line(number).text)
             number += 1
-
-
-async def _copy_to_terminal(terminal: Terminal, reader: asyncio.StreamReader, stream: str) -> None:
-    while data := await reader.read(1 << 16):
-        await terminal.write(data, error=stream == "stderr")

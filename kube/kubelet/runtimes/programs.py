@@ -26,7 +26,6 @@ from kube.kubelet.containers.service_environment import MASTER, build_env_vars_f
 from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.pods.container_stop import ContainerStopper
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.volumes.host_programs import HostProgramVolumeManager
@@ -62,22 +61,13 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
     def _ensure_program_pod(self, pod: Pod, ips: tuple[str, ...]) -> ProgramPod:
         uid = pod.metadata.uid
         if uid not in self._programs.pods:
-            stop = partial(self._stop_gracefully, pod)
             record = partial(self._record_event, pod)
-            self._programs.add_pod(
-                ProgramPod(uid, pod.metadata.namespace, pod, ips, record_event=record, stop_gracefully=stop)
-            )
+            self._programs.add_pod(ProgramPod(uid, pod.metadata.namespace, pod, ips, record_event=record))
         return self._programs.pods[uid]
 
     def _record_event(self, pod: Pod, container: str, reason: str, message: str, is_warning: bool) -> None:
         record = self._node.record_warning if is_warning else self._node.record_event
         record(events.pod_reference(pod, events.container_field_path(pod.spec, container)), reason, message)
-
-    async def _stop_gracefully(self, pod: Pod, max_seconds: float) -> None:
-        seconds = min(pod.spec.termination_grace_period_seconds or 0, max_seconds)
-        await ContainerStopper(self._node).stop_all(
-            pod, await self._runtime.pod_status(pod.metadata.uid), seconds
-        )
 
     async def remove(self, pod: Pod) -> None:
         await super().remove(pod)

@@ -11,7 +11,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import ContainerConfig, PodSandboxConfig
 from kube.cri.programs.log import MAX_LINE, HostProgramContainerLog, copy_to_log
 from kube.cri.programs.runner import HostProgramRunner
-from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
+from kube.cri.programs.running import ContainerProcessOrTask
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import idle
 
@@ -77,7 +77,7 @@ async def test_a_stopped_container_logs_nothing_and_leaves_its_successor_alone(r
     old.log.write_lines("from a leaked task")
     assert (old.exit_code, read(old.log)) == (143, [])
     assert runner.pods["uid"].programs == {"main": new}
-    await runner.stop_all(600)
+    await runner.stop_all()
     assert not new.is_alive
 
 
@@ -109,11 +109,3 @@ async def test_a_coroutine_can_be_killed_while_its_runner_closes():
         program.task = tasks.start(idle(None), name="main")
     program.kill()
     assert program.is_killed
-
-
-async def test_pods_stop_gracefully_only_with_a_grace_period(runner):
-    periods = asyncio.Queue()
-    runner.add_pod(ProgramPod("uid", "default", stop_gracefully=periods.put))
-    await runner.stop_all()
-    await runner.stop_all(5)
-    assert periods.get_nowait() == 5

@@ -13,6 +13,7 @@ import pytest
 from kube import Cluster, ImageRule
 from kube.cri.programs import directories, guard
 from kube.cri.programs.directories import PodDirectories
+from kube.cri.programs.members import create_mark
 from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
 
@@ -69,8 +70,18 @@ def test_the_watchdog_cleans_up_only_what_it_was_asked_to(tmp_path, monkeypatch,
     killed = []
     for name in ("own", "other"):
         (tmp_path / name).mkdir()
-    lines = ["+11", "+12", "-12", f"d{tmp_path / 'own'}", f"?{tmp_path / 'other'}"]
-    monkeypatch.setattr(guard, "sys", SimpleNamespace(platform=platform, stdin=SimpleNamespace(buffer=lines)))
+    lines = [
+        f"+11 {create_mark()}",
+        f"+12 {create_mark()}",
+        "-12",
+        f"d{tmp_path / 'own'}",
+        f"?{tmp_path / 'other'}",
+    ]
+    monkeypatch.setattr(
+        guard,
+        "sys",
+        SimpleNamespace(platform=platform, path=[], argv=[], stdin=SimpleNamespace(buffer=lines)),
+    )
     monkeypatch.setattr(os, "killpg", lambda group, _: killed.append(group), raising=False)
     guard.main()
     assert (killed, list(tmp_path.iterdir())) == (expected, [tmp_path / "other"])

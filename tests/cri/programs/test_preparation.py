@@ -34,7 +34,7 @@ async def run_process(pod, *, name="main", host_image=False, network=None, **con
         await program.task
         if host_image:
             with pytest.raises(RuntimeServiceError, match="not running"):
-                await program.execute(rule.argv, None)
+                await program.execute(rule.argv, None, None)
     return program
 
 

@@ -10,7 +10,7 @@ from kube.cri.simulated.streams import SimulatedStreams
 from tests.cri.conftest import Rig
 
 
-async def test_only_a_host_image_runs_commands_and_it_takes_no_input(rig: Rig):
+async def test_only_a_host_image_runs_commands_and_it_has_no_terminal(rig: Rig):
     container = await rig.container(await rig.sandbox())
     terminal = SimpleNamespace(has_stdin=True, is_tty=False, write=lambda *_, **__: asyncio.sleep(0))
     run = partial(SimulatedStreams(rig.runtime, rig.clock).exec, container, ["psql"], terminal)
@@ -18,5 +18,6 @@ async def test_only_a_host_image_runs_commands_and_it_takes_no_input(rig: Rig):
     program = rig.runtime.get_container(container).program = SimpleNamespace(execute=None)
     assert await run() == NOT_FOUND
     program.execute = lambda *_: asyncio.sleep(0, 0)
-    with pytest.raises(RuntimeServiceError, match="takes no input"):
+    terminal.is_tty = True
+    with pytest.raises(RuntimeServiceError, match="leave out -t"):
         await run()

@@ -3,6 +3,7 @@
 import fcntl
 import os
 import sys
+from contextlib import suppress
 from types import ModuleType
 
 OWN_PACKAGES = {"benchmarks", "examples", "kube", "tests"}
@@ -19,6 +20,11 @@ class System(ModuleType):
         caller = sys._getframe(1).f_globals.get("__name__", "")
         return "darwin" if caller.partition(".")[0] in OWN_PACKAGES else "linux"
 
+
+with suppress(ImportError):  # on macOS, psutil needs no /proc
+    import psutil
+
+    psutil.PROCFS_PATH = "/sys/proc"
 
 sys.__class__ = System
 del os.pidfd_open, os.posix_fallocate, os.sched_getaffinity, os.sched_setaffinity

@@ -1,0 +1,63 @@
+"""Copies the standard streams of a container's process."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.process.child import Process
+from kube.cri.programs.log import Stream
+from kube.cri.programs.running import WriteOutput
+
+_CHECK_SECONDS: Final = 0.1
+_MAX_IDLE_CHECKS: Final = 10
+
+
+class OutputCopy:
+    """Copies stdout and stderr in the background."""
+
+    def __init__(self, process: Process, tasks: TaskOwner) -> None:
+        self._process = process
+        self._tasks = tasks
+        self._copies: list[asyncio.Task[None]] = []
+        self._pending_writes = 0
+
+    def start(self, copy: Callable[[asyncio.StreamReader, Stream], Awaitable[None]]) -> None:
+        async def copy_stream(reader: asyncio.StreamReader | None, name: Stream) -> None:
+            assert reader is not None
+            await copy(reader, name)
+
+        self._copies = [
+            self._tasks.start(copy_stream(self._process.stdout, "stdout"), name="stdout"),
+            self._tasks.start(copy_stream(self._process.stderr, "stderr"), name="stderr"),
+        ]
+
+    def start_for_client(self, write: WriteOutput) -> None:
+        """Kills the process if the client disconnects."""
+
+        async def copy(reader: asyncio.StreamReader, name: Stream) -> None:
+            while data := await reader.read(1 << 16):
+                self._pending_writes += 1
+                try:
+                    await write(data, name)
+                except ConnectionError:
+                    self._process.kill()
+                    return
+                finally:
+                    self._pending_writes -= 1
+
+        self.start(copy)
+
+    async def drain(self) -> None:
+        """Waits for the remaining output of an exited process. A child may keep the pipes open, so the wait
+        for them is limited. The wait for a slow client is not.
+        """
+        idle_checks = 0
+        for copy in self._copies:
+            while idle_checks < _MAX_IDLE_CHECKS and not await wait_for_task(copy, _CHECK_SECONDS):
+                if not self._pending_writes:
+                    idle_checks += 1
+
+    def close(self) -> None:
+        for copy in self._copies:
+            copy.cancel()
