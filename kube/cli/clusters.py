@@ -5,6 +5,7 @@ import json
 import os
 import signal
 import time
+from itertools import count
 from typing import Any, Final
 
 import click
@@ -22,7 +23,8 @@ from kube.cluster.names import (
     list_running_clusters,
 )
 
-STOP_TIMEOUT_SECONDS: Final = 30
+_POLL_SECONDS: Final = 0.05
+_QUIET_POLLS: Final = 100
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 
@@ -97,10 +99,14 @@ def _stop_cluster(cluster: NamedCluster, *, skip_embedded: bool) -> None:
     if not ended:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
-    for _ in range(STOP_TIMEOUT_SECONDS * 20):
+    for polls in count():
         if not cluster.is_running(facts):
-            cluster.unregister_unless_name_reused(facts)
-            click.echo(f'Stopped the cluster "{cluster.name}".')
-            return
-        time.sleep(0.05)
-    raise CommandError(f'process {pid} of "{cluster.name}" is still running after {STOP_TIMEOUT_SECONDS} s')
+            break
+        if polls == _QUIET_POLLS:
+            click.echo(
+                f'Waiting for "{cluster.name}", whose pods get their grace periods. To kill them: kill -INT {pid}',
+                err=True,
+            )
+        time.sleep(_POLL_SECONDS)
+    cluster.unregister_unless_name_reused(facts)
+    click.echo(f'Stopped the cluster "{cluster.name}".')

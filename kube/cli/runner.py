@@ -9,6 +9,7 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, TypeVar
 
 from kube.actors.runtime.errors import RestartIntensityError, StopTimeoutError, UnrecoverableError
@@ -29,13 +30,16 @@ def exit_on_ctrl_c() -> None:
 
 
 def install_stop_handlers(stop: Callable[[], object]) -> None:
-    """Calls ``stop`` on SIGINT, on SIGTERM, or when a stdout pipe is closed (``kube up | head -1``). Does
-    nothing on Windows.
+    """Calls ``stop`` on SIGINT, on SIGTERM, or when the terminal or a stdout pipe is closed
+    (``kube up | head -1``). Does nothing on Windows.
     """
     if sys.platform != "win32":
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, stop)
+        if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
+            terminals = [each for each in (1, 2) if os.isatty(each)]
+            loop.add_signal_handler(signal.SIGHUP, _stop_after_hangup, stop, terminals)
         if stat.S_ISFIFO(os.fstat(1).st_mode):
 
             def wait_for_closed_pipe() -> None:
@@ -48,6 +52,15 @@ def install_stop_handlers(stop: Callable[[], object]) -> None:
             # Wait in a thread. uvloop's add_reader would make the pipe non-blocking, which would also affect
             # other processes that write to it.
             threading.Thread(target=wait_for_closed_pipe, name="stdout", daemon=True).start()
+
+
+def _stop_after_hangup(stop: Callable[[], object], terminals: list[int]) -> None:
+    """Writing to a closed terminal raises an error, which must not interrupt the shutdown."""
+    with Path(os.devnull).open("wb") as null:
+        for descriptor in terminals:
+            if not os.isatty(descriptor):
+                os.dup2(null.fileno(), descriptor)
+    stop()
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:

@@ -57,6 +57,7 @@ from kube.cluster.nodes import ClusterNodes, describe_container_runtime
 from kube.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.cluster.readiness import is_leader_election_request, wait_until_usable
 from kube.cluster.registration import Registration, register_control_plane_instance
+from kube.cluster.shutdown import ProgramShutdown
 from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.cluster.store import ClusterStore
 from kube.controllers.activation import ACTIVATION
@@ -93,7 +94,7 @@ __all__ = ("Cluster", "ClusterConfig")
 
 T = TypeVar("T")
 
-_MANIFEST_MODULES: Final = ("kube.sdk.client", "kube.sdk.manifests", "kube.apimachinery.yaml.document")
+_MANIFEST_MODULES: Final = ("kube.cluster.manifests", "kube.apimachinery.yaml.document")
 _PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
 _RESTART_MODULES: Final = ("kube.cluster.directory", "kube.cluster.peers", "kube.cluster.volume_files")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
@@ -113,6 +114,7 @@ class Cluster:
     """
 
     __signature__ = inspect.signature(ClusterConfig)
+    _skips_immutable_changes = False
 
     @with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
@@ -123,6 +125,7 @@ class Cluster:
         """Maps each port in ``publish`` to its port on 127.0.0.1 while the cluster runs: ``{"30080/tcp": 8080}``."""
         self.dashboard_link: str = ""
         """The dashboard's URL with its access token, while a cluster with a ``name`` runs."""
+        self.program_shutdown = ProgramShutdown(config)
         self._visibility = AsyncExitStack()
         self._controllers = select_enabled_controllers(
             controller_factories(ControllerSettings(root_ca="")), config.controllers
@@ -149,6 +152,7 @@ class Cluster:
         self._guard: StallTolerantClock | None = None
         self._stop_task: asyncio.Task[None] | None = None
         self._steps = StartupTaskRunner()
+        self._manifest_update: manifests.ManifestUpdate | None = None
         self._tracing: ClusterTracing | None = None
 
     # -- startup and shutdown
@@ -192,15 +196,21 @@ class Cluster:
         self._visibility.callback(setattr, self, "dashboard_link", "")
 
     async def _apply_manifests(self) -> None:
-        config = self.config
-        if not config.has_lasting_store:
-            await self.client.apply(config.manifests)
+        if not self.config.has_lasting_store:
+            items: list[Any] = manifests.read_manifests(self.config.manifests)
+            await self.client.apply(items)
             return
+        update = self._manifest_update or await self._create_manifest_update()
+        await update.finish(self._steps)
+
+    async def _create_manifest_update(self) -> "manifests.ManifestUpdate":
         record = manifests.ManifestRecord(self.store)
         if (registry := self._registry) is not None:
             is_replica = self._cluster_store.directory is not None or not await registry.is_alone()
             record = manifests.ManifestRecord(self.store, registry.own.place, is_replica)
-        await manifests.apply_changed_manifests(self.client, record, config.manifests, self._steps)
+        return manifests.ManifestUpdate(
+            self.client, record, self.config.manifests, skips_immutable=self._skips_immutable_changes
+        )
 
     async def _start(self) -> None:
         config, clock = self.config, self._clock
@@ -312,6 +322,10 @@ class Cluster:
             await self._clean_up_earlier_runs(
                 registration, {each.node_name for each in (*configs, *autoscaled)}
             )
+        if steps.has_data and self.config.has_lasting_store and self.config.manifests is not None:
+            self._manifest_update = await self._create_manifest_update()
+            with steps.pause_timeout():
+                await self._manifest_update.apply_before_pods_start()
         steps.begin_startup_step("the controllers were", is_leader_election_request)
         machines.launch_autoscaled_nodes(autoscaled)
         if self._controllers:
@@ -425,6 +439,7 @@ class Cluster:
                 parts.push_async_callback(system.stop_application)
             if machines is not None:
                 parts.push_async_callback(machines.stop_programs)
+                parts.push_async_callback(self.program_shutdown.stop_pods, self.nodes.values())
             if system is not None:
                 # Stop the kubelets first, so that the rest of the shutdown doesn't wait behind thousands of
                 # busy nodes.
@@ -440,7 +455,7 @@ class Cluster:
 
     def _forget_parts(self) -> None:
         self._system = self._store = self._session = self._guard = self._tracing = self._host_access = None
-        self._registry = self._peers = None
+        self._registry = self._peers = self._manifest_update = None
 
     async def __aenter__(self) -> Self:
         await self.start()

@@ -15,6 +15,14 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ConflictError
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.cluster.manifest_changes import (
+    describe_item,
+    explain_immutable_change,
+    is_immutable_change,
+    merge_definitions,
+    warn_of_immutable_change,
+    warn_of_removed_objects,
+)
 from kube.cluster.start import StartupTaskRunner
 from kube.sdk import manifests
 from kube.sdk.client import Client
@@ -29,6 +37,7 @@ It is not an API object, so that no webhook or policy can block it.
 WEBHOOK_WAIT_SECONDS: Final = 5.0
 """How long a start waits for a webhook that blocks a manifest. Its pod may be about to become ready."""
 _RETRY_SECONDS: Final = 0.5
+_SETTINGS_KINDS: Final = (("v1", "ConfigMap"), ("v1", "Secret"))
 
 
 class ManifestRecord(NamedTuple):
@@ -55,24 +64,95 @@ class ManifestRecord(NamedTuple):
         return b"%s/%s" % (_DIGESTS_KEY, self.place.encode())
 
 
-async def apply_changed_manifests(
-    client: Client, record: ManifestRecord, source: Any, steps: StartupTaskRunner
-) -> None:
-    """A stored webhook that does not respond must not fail the start, because it may need a running cluster."""
-    items: list[Any] = list(read_objects(source))
-    try:
-        await _apply_changed(client, record, items, has_data=steps.has_data)
-    except ApiError as error:
-        if not steps.has_data or not _is_webhook_unavailable(error):
-            raise
-        retrying = steps.continue_in_background(_apply_when_possible(client, record, items), "manifests")
-        if await wait_for_task(retrying, WEBHOOK_WAIT_SECONDS):
-            retrying.result()
-        else:
+def read_manifests(source: Any) -> list[ManifestItem]:
+    return merge_definitions(read_objects(source))
+
+
+class ManifestUpdate:
+    """One start's update of the objects. With ``skips_immutable``, a change to an immutable field is only a warning."""
+
+    def __init__(
+        self, client: Client, record: ManifestRecord, source: Any, *, skips_immutable: bool = False
+    ) -> None:
+        self._client = client
+        self._record = record
+        self._all_items = read_manifests(source)
+        self._items: list[Any] = list(self._all_items)
+        self._skips_immutable = skips_immutable
+        self._webhook_error: ApiError | None = None
+        self._is_applied = False
+
+    async def apply_before_pods_start(self) -> None:
+        """Leaves the objects that need a controller or a pod's webhook to ``finish``."""
+        try:
+            await self._apply(_may_need_running_cluster)
+        except ApiError as error:
+            if _is_webhook_unavailable(error):
+                self._webhook_error = error
+            elif not _may_need_running_cluster(error):
+                raise
+
+    async def finish(self, steps: StartupTaskRunner) -> None:
+        """A stored webhook that does not respond must not fail the start, because it may need a running cluster."""
+        if not self._is_applied and self._webhook_error is None:
+            try:
+                await self._apply(_is_webhook_unavailable, has_data=steps.has_data)
+            except ApiError as error:
+                if not steps.has_data or not _is_webhook_unavailable(error):
+                    raise
+                self._webhook_error = error
+        if self._webhook_error is not None:
+            retrying = steps.continue_in_background(self._apply_when_possible(), "manifests")
+            if await wait_for_task(retrying, WEBHOOK_WAIT_SECONDS):
+                retrying.result()
+            else:
+                get_logger(USER).warning(
+                    "some manifests are not applied yet, and will be when a webhook responds",
+                    reason=self._webhook_error.message,
+                )
+        await warn_of_removed_objects(self._client, self._record.store, self._record.place, self._all_items)
+
+    async def _apply_when_possible(self) -> None:
+        applied = await _read_digests(self._record.store)
+        late = [
+            describe_item(each)
+            for each in self._items
+            if each.type in _SETTINGS_KINDS and _compute_digest(each) not in applied
+        ]
+        while not self._is_applied:
+            await asyncio.sleep(_RETRY_SECONDS)
+            try:
+                await self._apply(_is_webhook_unavailable)
+            except Exception as error:
+                if not _is_webhook_unavailable(error):
+                    get_logger(USER).error("the manifests could not be applied", error=str(error))
+                    raise
+        if late:
             get_logger(USER).warning(
-                "some manifests are not applied yet, and will be when a webhook responds",
-                reason=error.message,
+                f"A webhook delayed {', '.join(late)}, so pods may have started with the previous values. "
+                "Restart them with: kubectl rollout restart"
             )
+
+    async def _apply(self, is_temporary: Callable[[ApiError], bool], *, has_data: bool = True) -> None:
+        while not self._is_applied:
+            try:
+                await _apply_changed(self._client, self._record, self._items, is_temporary, has_data=has_data)
+            except ApiError as error:
+                item = manifests.find_rejected_item(error)
+                if item is None or not await is_immutable_change(self._client, item, error):
+                    raise
+                if not self._skips_immutable:
+                    error.add_note(explain_immutable_change(item))
+                    raise
+                warn_of_immutable_change(item, error)
+                self._items.remove(item)
+            else:
+                self._is_applied = True
+
+
+def _may_need_running_cluster(error: ApiError) -> bool:
+    """Admission rejects a pod until controllers have created its ServiceAccount and counted its quota."""
+    return error.code == 403 or error.code >= 500
 
 
 def _is_webhook_unavailable(error: Exception) -> bool:
@@ -81,21 +161,22 @@ def _is_webhook_unavailable(error: Exception) -> bool:
     )
 
 
-async def _apply_when_possible(client: Client, record: ManifestRecord, items: list[Any]) -> None:
-    while True:
-        await asyncio.sleep(_RETRY_SECONDS)
-        try:
-            return await _apply_changed(client, record, items, has_data=True)
-        except Exception as error:
-            if not _is_webhook_unavailable(error):
-                get_logger(USER).error("the manifests could not be applied", error=str(error))
-                raise
+async def _read_digests(store: Store) -> set[str]:
+    stored = (await store.range(_DIGESTS_KEY)).kvs
+    return msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
 
 
-async def _apply_changed(client: Client, record: ManifestRecord, items: list[Any], *, has_data: bool) -> None:
+async def _apply_changed(
+    client: Client,
+    record: ManifestRecord,
+    items: list[Any],
+    is_temporary: Callable[[ApiError], bool],
+    *,
+    has_data: bool,
+) -> None:
     store = record.store
     stored = (await store.range(_DIGESTS_KEY)).kvs
-    before = msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
+    before = await _read_digests(store)
     digests = [_compute_digest(item) for item in items]
     known = before | await record.read_own() if record.is_replica else before
     unchanged = {
@@ -110,7 +191,7 @@ async def _apply_changed(client: Client, record: ManifestRecord, items: list[Any
         try:
             await _apply_with_dependencies(client, partial(_overwrite, client, store, before), changed, items)
         except ApiError as error:
-            if not _is_webhook_unavailable(error):
+            if not is_temporary(error):
                 raise
             # Another manifest may repair the webhook. Record each, so that no retry undoes changes made at run time.
             applied = unchanged - superseded

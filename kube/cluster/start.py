@@ -95,6 +95,14 @@ class StartupTaskRunner:
             if deadline - (timeout.when() or 0.0) > CHECK_INTERVAL_SECONDS:
                 timeout.reschedule(deadline)
 
+    @contextmanager
+    def pause_timeout(self) -> Iterator[None]:
+        """Excludes work whose size the user decides."""
+        assert self.timeout is not None
+        self.timeout.reschedule(None)
+        yield
+        self.report_progress()
+
     def timeout_error(self, seconds: float) -> TimeoutError:
         """Returns the error to raise when startup times out."""
         why = self._explain_slow_startup()

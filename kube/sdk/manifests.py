@@ -2,7 +2,8 @@
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
@@ -15,6 +16,12 @@ if the server rejects those fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
+_REJECTED_ITEMS: Final[WeakKeyDictionary[ApiError, ManifestItem]] = WeakKeyDictionary()
+
+
+def find_rejected_item(error: ApiError) -> ManifestItem | None:
+    """Returns the item for which ``apply`` got this error from the server."""
+    return _REJECTED_ITEMS.get(error)
 
 
 async def apply(
@@ -34,9 +41,10 @@ async def apply(
         body = {**item.tree, "metadata": metadata}
         try:
             return await patch(obj, body, namespace=obj.metadata.namespace or namespace, dry_run=dry_run)
-        except ConflictError as error:
-            if error.has_cause("FieldManagerConflict"):
+        except ApiError as error:
+            if isinstance(error, ConflictError) and error.has_cause("FieldManagerConflict"):
                 error.add_note(f"pass force=True to take these fields of {obj!r}")
+            _REJECTED_ITEMS[error] = item
             raise
 
     items = list(source)

@@ -1,14 +1,17 @@
 """A start applies the manifests that have changed since the last one."""
 
 import asyncio
+import json
+import re
 from contextlib import aclosing
 
 import pytest
 
-from kube import ApiError
-from kube.cluster.manifests import ManifestRecord, apply_changed_manifests
+from kube import ApiError, Cluster
+from kube.cluster.manifests import ManifestRecord, ManifestUpdate
 from kube.cluster.start import StartupTaskRunner
 from tests.cluster.harness import create_cluster, on_virtual_time
+from tests.cri.programs.workloads import build_pod, idle
 
 INVALID = "{apiVersion: v1, kind: Secret, metadata: {name: In_valid}}"
 ABSENT_WEBHOOK = """{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration,
@@ -24,9 +27,10 @@ def build_setting(name, value):
 async def start(cluster, *source, place="", has_data=True):
     async with aclosing(StartupTaskRunner()) as steps:
         steps.has_data = has_data
-        await apply_changed_manifests(
-            cluster.client, ManifestRecord(cluster.store, place, bool(place)), source, steps
-        )
+        update = ManifestUpdate(cluster.client, ManifestRecord(cluster.store, place, bool(place)), source)
+        if has_data:
+            await update.apply_before_pods_start()
+        await update.finish(steps)
 
 
 async def read_settings(cluster):
@@ -86,3 +90,67 @@ async def test_only_a_restart_waits_for_a_webhook_and_only_until_another_error_o
         await cluster.client.delete("mutatingwebhookconfiguration/absent")
         with pytest.raises(ApiError, match="is invalid"):
             await restarting
+
+
+@pytest.mark.parametrize("has_webhook", [False, True])
+async def test_restarted_containers_get_the_edited_config_map(tmp_path, monkeypatch, has_webhook):
+    monkeypatch.setattr("kube.cluster.manifests.WEBHOOK_WAIT_SECONDS", 0.01)
+    seen = asyncio.Queue()
+
+    async def report(pod):
+        seen.put_nowait(pod.environment["LEVEL"])
+        await idle(pod)
+
+    pods = [build_pod(name, envFrom=[{"configMapRef": {"name": "settings"}}]) for name in "ab"]
+    for level in ("old", "new"):
+        secret = build_setting("guarded", level) | {"kind": "Secret"}
+        manifests = [secret, build_setting("settings", "") | {"data": {"LEVEL": level}}, *pods]
+        async with Cluster(data_dir=tmp_path, manifests=manifests, programs={"web": report}) as cluster:
+            assert [await seen.get() for _ in pods] == [level, level]
+            if has_webhook:
+                await cluster.client.apply(ABSENT_WEBHOOK)
+
+
+@on_virtual_time
+async def test_settings_that_a_webhook_has_delayed_are_named(caplog):
+    async with create_cluster(nodes=0, manifests=ABSENT_WEBHOOK) as cluster:
+        await start(cluster, build_setting("a", "1"))
+        await start(cluster, build_setting("b", "1") | {"kind": "Secret"}, build_setting("a", "2"))
+        assert "not applied yet" in caplog.text
+        restarting = asyncio.create_task(start(cluster, build_setting("b", "1") | {"kind": "Secret"}))
+        await asyncio.sleep(2)
+        await cluster.client.delete("mutatingwebhookconfiguration/absent")
+        await restarting
+    assert "A webhook delayed secret/b, so pods may have started" in caplog.text
+
+
+async def test_both_files_are_named_only_if_they_define_an_object_differently(tmp_path, caplog):
+    for stage in ("dev", "prod"):
+        text = json.dumps(build_setting("same", "1")) + json.dumps(build_setting("stage", stage))
+        (tmp_path / f"{stage}.json").write_text(text)
+    async with Cluster(nodes=0, controllers=(), manifests=tmp_path) as cluster:
+        assert await read_settings(cluster) == {"same": "1", "stage": "prod"}
+    (warning,) = caplog.messages
+    assert re.search(r"configmap/stage .*dev.json.*prod.json", warning)
+
+
+@on_virtual_time
+async def test_objects_that_have_left_the_manifests_are_named_until_they_are_deleted(caplog):
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, *map(build_setting, "abc", "111"))
+        for _ in range(2):
+            await start(cluster, build_setting("a", "1"))
+            await cluster.client.delete("configmap/b", missing_ok=True)
+        assert await read_settings(cluster) == {"a": "1", "c": "1"}
+    assert re.findall(r"kubectl delete configmap/(\w)", caplog.text) == ["b", "c", "c"]
+
+
+async def test_the_remedy_for_an_immutable_change_works(tmp_path):
+    async with Cluster(data_dir=tmp_path, manifests=build_pod(args=["one"])):
+        pass
+    with pytest.raises(ApiError, match="start once without manifests, and delete it"):
+        await Cluster(data_dir=tmp_path, manifests=build_pod(args=["two"])).start()
+    async with Cluster(data_dir=tmp_path) as cluster:
+        await cluster.client.delete("pod/web", grace_period_seconds=0)
+    async with Cluster(data_dir=tmp_path, manifests=build_pod(args=["two"])) as cluster:
+        assert (await cluster.client.get("pod/web")).spec.containers[0].args == ("two",)

@@ -100,7 +100,7 @@ class SimulatedNodes:
 class KubeletNode(ABC):
     """A machine with a kubelet. Subclasses have different container runtimes."""
 
-    __slots__ = ("_connection", "_system", "config", "nodes", "ref", "server")
+    __slots__ = ("_connection", "_system", "config", "nodes", "ref", "server", "state", "workers")
 
     def __init__(self, config: KubeletConfig, nodes: SimulatedNodes) -> None:
         self.config = config
@@ -108,6 +108,9 @@ class KubeletNode(ABC):
         self.ref: Ref[Any] | None = None
         self.server: KubeletServer | None = None
         """The server through which the API server reaches the logs and streams of the node's pods."""
+        self.state: NodeState | None = None
+        self.workers = PodWorkerTable()
+        """The state and the workers outlast the kubelet, so that a shutdown can stop the pods after it."""
         self._system: ActorSystem | None = None
         self._connection: FaultInjectingNodeTransport | None = None
         """The node's own connection to the API server, or None if it uses a shared client."""
@@ -146,8 +149,9 @@ class KubeletNode(ABC):
             if isinstance(client.transport, FaultInjectingNodeTransport):
                 self._connection = client.transport
         reader = ReferencedObjectReader(client, system.clock, nodes.root_cas)
-        workers = PodWorkerTable()
+        workers = self.workers = PodWorkerTable()
         state, self.server = self._create_node_state_and_server(system, client, reader, workers, first_range)
+        self.state = state
         return lambda: Kubelet(state, client, StatusManager(client), nodes.chance, reader, workers=workers)
 
     @abstractmethod
@@ -204,7 +208,8 @@ class KubeletNode(ABC):
         if self.ref is not None and self._system is not None:
             await self._system.stop_actor(self.ref)
         self.nodes.broadcaster.remove_client(self.config.node_name)
-        self.ref = self.server = self._system = None
+        self.ref = self.server = self.state = self._system = None
+        self.workers = PodWorkerTable()
 
 
 class SimulatedNode(KubeletNode):

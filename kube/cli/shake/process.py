@@ -4,7 +4,6 @@ import asyncio
 import ctypes
 import gc
 import os
-import signal
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -80,10 +79,6 @@ class ShakeCommandRunner:
     async def _run_until_stop_signal(self, replay: str | None, *, is_listing: bool) -> bool:
         stopped = asyncio.Event()
         install_stop_handlers(stopped.set)
-        if (
-            sys.platform != "win32"
-        ):  # child processes run in their own sessions and get no SIGHUP, so this process must stop them
-            asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if self._bar.disable:
             self._show_progress_regularly(0)
         if replay is not None:

@@ -7,7 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -21,6 +21,7 @@ from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.up.announcement import print_ready_message
+from kube.cli.up.foreground import UNLIMITED_SECONDS, ForegroundCluster
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
@@ -52,6 +53,7 @@ async def run_cluster_until_stopped(
     running, page = await _start_cluster(settings, stopped), None
     if running is None:
         return
+    listing = ExitStack()  # kube down must find a cluster that is still stopping
     try:
         written = running.kubeconfig(cluster.context)
         await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
@@ -77,16 +79,17 @@ async def run_cluster_until_stopped(
             wanted, published[SIGNAL_KEY] = asyncio.Event(), int(signal.SIGUSR1)
             asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, wanted.set)
             beside.append(_serve_dashboard_on_request(running, wanted, cluster, published))
-        with cluster.publish_in_cluster_list(published):
-            with _ignore_full_disk():
-                print_ready_message(facts, path, as_json=as_json)
-            await run_until_stopped(stopped, running.wait(), *beside)
+        listing.enter_context(cluster.publish_in_cluster_list(published))
+        with _ignore_full_disk():
+            print_ready_message(facts, path, as_json=as_json)
+        await run_until_stopped(stopped, running.wait(), *beside)
     except StoreError as error:
         raise CommandError(str(error)) from None
     finally:
-        if page is not None:
-            await page.stop()
-        await running.stop()
+        with listing:
+            if page is not None:
+                await page.stop()
+            await running.stop()
 
 
 async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
@@ -96,7 +99,10 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
     """
     host, port = settings["listen"]
     try:
-        running = Cluster(**{**settings, "listen": (host, DEFAULT_PORT if port is None else port)})
+        listen = host, DEFAULT_PORT if port is None else port
+        running = ForegroundCluster(
+            **{**settings, "listen": listen, "shutdown_grace_period": UNLIMITED_SECONDS}
+        )
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:

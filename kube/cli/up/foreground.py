@@ -1,0 +1,43 @@
+"""The cluster of ``kube up``, which has a user at a terminal."""
+
+import asyncio
+import signal
+import sys
+from typing import Final
+
+from kube.base.concurrency.tasks import TaskOwner
+from kube.base.logging import USER, get_logger
+from kube.cluster.cluster import Cluster
+from kube.cluster.shutdown import join_names
+
+UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
+"""As ``shutdown_grace_period``, this leaves only the pods' own grace periods."""
+_QUIET_SECONDS: Final = 0.3
+_REPORT_SECONDS: Final = 5.0
+
+
+class ForegroundCluster(Cluster):
+    _skips_immutable_changes = True  # kubectl needs a running cluster to delete the old object
+
+    async def stop(self) -> None:
+        async with TaskOwner("progress of the shutdown") as tasks:
+            tasks.start(self._report_stopping_pods(), name="report")
+            await super().stop()
+
+    async def _report_stopping_pods(self) -> None:
+        # A wrapper such as timeout repeats the first Ctrl-C at once, which must not count as the second.
+        await asyncio.sleep(_QUIET_SECONDS)
+        loop, shutdown = asyncio.get_running_loop(), self.program_shutdown
+        if sys.platform == "win32":
+            signal.signal(signal.SIGINT, lambda *_: loop.call_soon_threadsafe(shutdown.kill))
+        else:
+            loop.add_signal_handler(signal.SIGINT, shutdown.kill)
+        reported: list[str] = []
+        while True:
+            names = [f"{name} (up to {seconds:g} s)" for name, seconds in shutdown.waiting.items()]
+            if names and names != reported:
+                get_logger(USER).warning(
+                    f"Waiting for pods to stop: {join_names(names)}. Press Ctrl-C to kill them."
+                )
+                reported = names
+            await asyncio.sleep(_REPORT_SECONDS if reported else _QUIET_SECONDS)

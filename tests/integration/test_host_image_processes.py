@@ -1,0 +1,126 @@
+"""A host image on a simulated node behaves as it does on a real node."""
+
+import asyncio
+from contextlib import aclosing
+from uuid import uuid4
+
+import psutil
+import pytest
+
+from kube import Cluster
+from kube.cri.simulated.streams import SimulatedStreams
+from tests.cri.programs.workloads import build_pod, build_service, connect
+from tests.platforms import needs
+
+pytestmark = [pytest.mark.long, needs.shell]
+
+SECONDS = 300
+SIZE = 5_000_000
+IDLE = "trap exit TERM; echo up; while :; do sleep 0.1; done"
+ONCE = {"restartPolicy": "Never"}
+
+
+@pytest.fixture(params=["simulated", "process"])
+def settings(request, tmp_path):
+    if request.param == "process":
+        request.getfixturevalue("real_node")
+    return {"runtime": request.param, "host_images": ["web"], "dns_upstreams": (), "image_dir": tmp_path}
+
+
+async def start(cluster, name, script, **container):
+    """Returns the first line that the script prints."""
+    await cluster.client.create(build_pod(name, command=["sh", "-c", script], **container))
+    await cluster.client.wait_for("pod", name, timeout=SECONDS)
+    async with aclosing(cluster.client.follow_logs(name)) as lines:
+        return await anext(lines)
+
+
+async def wait_for_processes(word, count):
+    async with asyncio.timeout(60):
+        while sum(word in (each.info["cmdline"] or ()) for each in psutil.process_iter(["cmdline"])) != count:  # noqa: ASYNC110  # there is no event
+            await asyncio.sleep(0.05)
+
+
+async def test_a_missing_command_fails_its_pod(settings):
+    async with Cluster(**settings, manifests=build_pod(command=["no-such-program"], spec=ONCE)) as cluster:
+        pod = await cluster.client.wait_for("pod/web", "Failed", timeout=SECONDS)
+    end = pod.status.container_statuses[0].state.terminated
+    assert (end.reason, end.exit_code) == ("StartError", 128)
+    assert "no-such-program" in end.message
+
+
+@needs.proc
+async def test_daemons_run_exactly_as_long_as_their_container(settings):
+    seconds = f"600.{uuid4().int}"
+    async with Cluster(**settings) as cluster:
+        for name in ("a", "b"):
+            await start(cluster, name, f"(env -i setsid sleep {seconds} &); {IDLE}")
+            await cluster.client.exec(name, ["sh", "-c", f"sleep {seconds} >/dev/null 2>&1 &"])
+        await wait_for_processes(seconds, 4)
+        await cluster.client.delete("pod/a")
+        await cluster.client.wait_for_deletion("pod/a", timeout=SECONDS)
+        await wait_for_processes(seconds, 2)
+    await wait_for_processes(seconds, 0)
+
+
+@pytest.mark.parametrize("limit", [None, 600])
+async def test_a_shutdown_names_the_containers_that_it_had_to_kill(settings, limit, caplog):
+    async with Cluster(**settings, shutdown_grace_period=limit) as cluster:
+        await start(cluster, "slow", IDLE.replace("exit", "'sleep 4; exit'"))
+        await start(cluster, "stuck", IDLE.replace("exit", "''"), spec={"terminationGracePeriodSeconds": 1})
+    expected = ": stuck/main. Let" if limit else ": slow/main, stuck/main. Pass shutdown_grace_period"
+    assert expected in caplog.text
+
+
+class SlowTerminal:
+    """Pauses shortly before the end of the output, when the command has exited."""
+
+    has_stdin = False
+    is_tty = False
+    received = 0
+
+    async def write(self, data, *, error=False):
+        if self.received <= SIZE - 100_000 < self.received + len(data):
+            await asyncio.sleep(1.5)
+        self.received += len(data)
+
+
+async def count_slowly(address):
+    terminal = SlowTerminal()
+    async with connect(address) as (reader, writer):
+        writer.write(bytes(SIZE))
+        writer.write_eof()
+        while data := await reader.read(1 << 16):
+            await terminal.write(data)
+    return terminal.received
+
+
+ECHO_TWICE = """
+import os, socket
+server = socket.create_server(("127.0.0.1", int(os.environ["PORT"])))
+print("up")
+for _ in range(2):
+    with server.accept()[0] as client:
+        client.sendall(client.makefile("rb").read(5000000))
+"""
+
+
+async def test_large_streams_reach_a_slow_reader_even_after_their_process_has_exited():
+    async with Cluster(host_images=["web"], manifests=build_service()) as cluster:
+        client = cluster.client
+        variables = [{"name": "PORT", "value": "8080"}]
+        script = f"python -c '{ECHO_TWICE}'; head -c {SIZE} /dev/zero"
+        await start(cluster, "web", script, env=variables, spec=ONCE)
+        assert (await client.exec("web", "cat", stdin="x" * SIZE)).stdout == "x" * SIZE
+        terminal = SlowTerminal()
+        status = (await client.get("pod/web")).status.container_statuses[0]
+        streams = SimulatedStreams(cluster.nodes["node-0"].runtime, cluster.system.clock)
+        command = ["head", "-c", str(SIZE), "/dev/zero"]
+        assert await streams.exec(status.container_id.partition("//")[2], command, terminal) == 0
+        assert terminal.received == SIZE
+        async with client.port_forward("web", 8080) as port:
+            assert await count_slowly(("127.0.0.1", port)) == SIZE
+        async with aclosing(client.follow_logs("web")) as lines:
+            assert await anext(lines) == "up"
+            assert await count_slowly(await cluster.address("web", 80)) == SIZE
+            assert sum([len(each) async for each in lines]) == SIZE
