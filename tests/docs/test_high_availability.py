@@ -28,7 +28,9 @@ SERVERS = {
 
 
 def commands() -> list[str]:
-    found = re.findall(r"^```sh\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
+    """Leaves out the last section, which test_lost_machine.py runs."""
+    text = PAGE.read_text(encoding="utf-8").partition("## A lost machine")[0]
+    found = re.findall(r"^```sh\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
     return [line for block in found for line in block.replace("\\\n", "").splitlines()]
 
 
