@@ -96,7 +96,7 @@ class GrpcConnection(asyncio.Protocol):
         self._blocked: dict[int, Call] = {}
         """The calls whose requests wait for flow control."""
         self._queued: OrderedDict[Call, None] = OrderedDict()
-        """The calls beyond the member's limit of streams. Each has a caller that waits with a timeout."""
+        """The calls beyond the member's limit of streams."""
         self._next_stream = 1
         self._max_calls = _MAX_STREAM_ID
         self._send_window = self._initial_send_window = frames.DEFAULT_WINDOW
@@ -119,23 +119,23 @@ class GrpcConnection(asyncio.Protocol):
         """Makes a call that has one response. Raises GrpcError.
 
         With ``is_streaming``, the request's side stays open until then, or ``etcd grpc-proxy`` would not respond.
+        The call still waits for the stream's end, because the proxy delays a lease's next renewal if the two
+        overlap. It ignores the status, with which the proxy reports a cancellation.
         """
         call = Call(headers, request, is_streaming=is_streaming)
         call.timer = self._loop.call_later(seconds, self._begin_grace_period, call)
         self._queued[call] = None
         self._start_queued_calls()
         try:
-            while not (call.is_over or (is_streaming and call.messages)):
+            while not call.is_over:
+                if call.is_streaming and call.messages:
+                    call.is_streaming = False
+                    self._write(frames.encode_frame(frames.DATA, frames.END_STREAM, call.stream))
                 call.waiter = self._loop.create_future()
                 await call.waiter
-        except BaseException:
+        finally:
             self.cancel(call)
-            raise
-        if not call.is_over:
-            # The member now ends the stream. It would count resets as a flood.
-            call.is_streaming = False
-            self._write(frames.encode_frame(frames.DATA, frames.END_STREAM, call.stream))
-        if call.error is not None or not call.messages:
+        if not call.messages or (call.error is not None and not is_streaming):
             raise call.error or GrpcError("UNAVAILABLE", "the member closed the stream")
         return call.messages[0]
 

@@ -173,8 +173,11 @@ async def test_a_streaming_request_ends_after_its_response_and_without_a_reset(p
     peer.server.send_headers(1, OK)
     peer.server.send_data(1, framed(b"renewed"))
     await peer.exchange()
-    assert await call == b"renewed"
     assert peer.find(h2.events.StreamEnded)
+    assert not call.done()
+    peer.server.send_headers(1, [("grpc-status", "1")], end_stream=True)
+    await peer.exchange()
+    assert await call == b"renewed"
     assert not peer.find(h2.events.StreamReset)
 
 
