@@ -40,6 +40,8 @@ class ContainerContext(Struct, frozen=True, kw_only=True):
     write_log: Callable[[str, Stream], None]
     is_killed: Callable[[], bool] = bool
     """Returns whether the container has no time to shut down gracefully."""
+    owns_process: bool = False
+    """Whether this is ``kube program``, whose global loggers write to the container's log."""
     pod: Pod | None = None
     """The Pod object. Only simulated nodes provide it."""
     launch: PodProcessLaunchHooks | None = None

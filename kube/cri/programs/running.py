@@ -39,6 +39,14 @@ class VirtualProcess(Protocol):
     def kill(self) -> None: ...
 
 
+class ProcessUsage(Struct, frozen=True):
+    time: float
+    cpu_seconds: float
+    live_cpu_seconds: float
+    """The part that the container's current processes account for."""
+    memory_bytes: int
+
+
 class ContainerProcessOrTask:
     """The process or coroutine that runs for one container. ``exit_code`` is None while it runs."""
 
@@ -55,6 +63,7 @@ class ContainerProcessOrTask:
         """The program's PID and process group ID, or 0 for a coroutine."""
         self.mark = 0
         """Identifies the container's processes. See ``members``."""
+        self.usage: ProcessUsage | None = None
         self.virtual_process: VirtualProcess | None = None
         self.requested_ports: set[int] = set()
         """The pod's ports for which this program was given a host port."""

@@ -440,12 +440,14 @@ class SimulatedRuntime:
         """Does nothing, because simulated logs are not stored in files."""
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
+        if self._programs is not None:
+            await self._programs.measure_usage()
         now = self._clock.now()
         return tuple(
             stats.build_sandbox_stats(
                 pod.sandbox.id,
                 uid,
-                [(each.status, None if each.program else each.behaviour) for each in pod.containers],
+                [(each.status, stats.find_usage_source(each)) for each in pod.containers],
                 now,
             )
             for uid, pod in self._pods.items()

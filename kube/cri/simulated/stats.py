@@ -1,16 +1,32 @@
-"""The resource usage of simulated containers, as set by their annotations."""
+"""The resource usage of simulated containers, as set by their annotations or measured for their processes."""
 
 from collections.abc import Iterable
+from typing import TYPE_CHECKING, TypeAlias
 
 from kube.cri.interface import ContainerState, ContainerStatus
 from kube.cri.simulated.behaviour import ContainerRunBehaviour
+from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
+
+if TYPE_CHECKING:
+    from kube.cri.programs.running import ProcessUsage
+
+UsageSource: TypeAlias = "ContainerRunBehaviour | ProcessUsage | None"
+
+
+def find_usage_source(container: SimulatedContainer) -> UsageSource:
+    """A coroutine can't be measured, so it has no usage without an annotation."""
+    behaviour, default = container.behaviour, container.default
+    is_annotated = (
+        behaviour.cpu_usage is not default.cpu_usage or behaviour.memory_usage is not default.memory_usage
+    )
+    return behaviour if container.program is None or is_annotated else container.program.usage
 
 
 def build_sandbox_stats(
     sandbox_id: str,
     uid: str,
-    containers: Iterable[tuple[ContainerStatus, ContainerRunBehaviour | None]],
+    containers: Iterable[tuple[ContainerStatus, UsageSource]],
     now: float,
 ) -> PodSandboxStats:
     """Returns a pod's statistics."""
@@ -19,22 +35,24 @@ def build_sandbox_stats(
         id=sandbox_id,
         uid=uid,
         process_count=len(running),
-        # ``behaviour`` is None if the container runs a real host program. Such a container reports no usage.
-        containers=tuple(_container_stats(status, behaviour, now) for status, behaviour in running),
+        containers=tuple(_container_stats(status, source, now) for status, source in running),
     )
 
 
-def _container_stats(
-    status: ContainerStatus, behaviour: ContainerRunBehaviour | None, now: float
-) -> ContainerStats:
-    if behaviour is None:
+def _container_stats(status: ContainerStatus, source: UsageSource, now: float) -> ContainerStats:
+    if source is None:
         return ContainerStats(status.id, status.name, status.attempt)
-    age = max(now - status.started_at, 0.0)
-    memory = int(behaviour.memory_usage.value_at(age))
+    if isinstance(source, ContainerRunBehaviour):
+        age = max(now - status.started_at, 0.0)
+        cpu = CpuUsage(now, int(source.cpu_usage.integral(age)), int(source.cpu_usage.value_at(age)))
+        memory = int(source.memory_usage.value_at(age))
+    else:
+        cpu = CpuUsage(source.time, int(source.cpu_seconds * 1e9))
+        memory = source.memory_bytes
     return ContainerStats(
         id=status.id,
         name=status.name,
         attempt=status.attempt,
-        cpu=CpuUsage(now, int(behaviour.cpu_usage.integral(age)), int(behaviour.cpu_usage.value_at(age))),
+        cpu=cpu,
         memory=MemoryUsage(now, working_set_bytes=memory, usage_bytes=memory, rss_bytes=memory),
     )

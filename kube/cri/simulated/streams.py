@@ -1,9 +1,10 @@
 """Scripted logs, exec and attach for simulated containers."""
 
 import asyncio
+import sys
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
@@ -16,6 +17,15 @@ if TYPE_CHECKING:
 else:
     scripted_commands = LazyModule("kube.cri.simulated.scripted_commands")
     scripted_log = LazyModule("kube.cri.simulated.scripted_log")
+
+_ARCHIVE_SCRIPT: Final = """
+import sys, tarfile
+try:
+    with tarfile.open(fileobj=sys.stdout.buffer, mode="w|") as archive:
+        archive.add(*sys.argv[1:])
+except OSError as error:
+    sys.exit(f"tar: {sys.argv[2]}: {error.strerror}")
+"""
 
 
 class SimulatedStreams:
@@ -53,7 +63,9 @@ class SimulatedStreams:
                 )
             read = terminal.read if terminal.has_stdin else None
             return await container.program.execute(
-                command, read, lambda data, stream: terminal.write(data, error=stream == "stderr")
+                _adapt_kubectl_cp(command),
+                read,
+                lambda data, stream: terminal.write(data, error=stream == "stderr"),
             )
         answers = container.behaviour.exec
         return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
@@ -74,3 +86,11 @@ class SimulatedStreams:
             number = max(number, log.available_line_range().start)
             await terminal.write(log.read_line(number).text)
             number += 1
+
+
+def _adapt_kubectl_cp(command: Sequence[str]) -> Sequence[str]:
+    """A mount path is rewritten to the volume's directory, but kubectl expects the original one in the archive."""
+    match command:
+        case ["tar", "cf", "-", path] if path.startswith("/") and not getattr(sys, "frozen", False):
+            return sys.executable, "-I", "-S", "-c", _ARCHIVE_SCRIPT, path, path.lstrip("/")
+    return command

@@ -1,0 +1,35 @@
+"""Explains the failures of a coroutine that expects a process of its own."""
+
+import os
+import re
+import socket
+from collections.abc import Iterable, Iterator
+
+_OR_PROCESS = "or give the rule module:name, which runs each container as a process"
+
+
+def explain_failure(error: BaseException, traceback: str, variables: Iterable[str]) -> Iterator[str]:
+    """``variables`` are the names of the pod's environment variables."""
+    if _has_failed_lookup(error):
+        yield (
+            "Hint: a coroutine uses the host's DNS, which has no Services. "
+            f"Connect to `await pod.address(NAME, PORT)`, {_OR_PROCESS}."
+        )
+    # pydantic-settings prints the name of a missing variable in lower case, on a line of its own.
+    words = {*re.findall(r"\w+", traceback), *traceback.upper().splitlines()}
+    missing = sorted(words.intersection(variables) - os.environ.keys())
+    if missing and "pod.environment" not in traceback:
+        yield (
+            f"Hint: a coroutine shares the host's os.environ, which lacks {', '.join(missing)}. "
+            f"Read pod.environment, {_OR_PROCESS}."
+        )
+
+
+def _has_failed_lookup(error: BaseException) -> bool:
+    errors = [error]
+    for each in errors:
+        inner = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
+        errors += [
+            cause for cause in (each.__cause__, each.__context__, *inner) if cause and cause not in errors
+        ]
+    return any(isinstance(each, socket.gaierror) for each in errors)
