@@ -67,6 +67,13 @@ def said(process: subprocess.Popen[str], pattern: str) -> re.Match[str]:
     raise AssertionError(f"{process.args} ended with {process.wait()}: {''.join(lines)}")
 
 
+def wait_until(holds) -> None:
+    deadline = time.monotonic() + READY
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
 def interrupt(process: subprocess.Popen[str]) -> int:
     """Send Ctrl-C and return the exit code. A process that is idle for ten seconds instead of ending is killed, and
     fails the test. Windows can't send Ctrl-C to one process, so there it is killed, and 0 means that it was still running.

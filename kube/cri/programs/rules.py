@@ -19,7 +19,7 @@ from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_f
 from kube.cri.wildcard import matches_wildcard
 
 ADDRESS_PATTERN: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
-APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\(\))?")
+APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\([^:]*\))?")
 
 ProgramKind = Literal["coroutine", "module", "image", "command"]
 """Decides which fields of a pod have an effect. An address counts as a command."""

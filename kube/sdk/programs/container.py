@@ -26,6 +26,7 @@ from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.log import Stream
 from kube.cri.programs.ports import LOOPBACK
 from kube.sdk.programs.entry_point import load_entry_point
+from kube.sdk.programs.interpreter import prepare_interpreter
 from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
 
 if TYPE_CHECKING:
@@ -35,12 +36,14 @@ if TYPE_CHECKING:
 def run_program(target: str, args: Sequence[str]) -> NoReturn:
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda *_: os._exit(TERMINATED_EXIT_CODE))
-    try:
-        function = load_entry_point(target)
-    except SourceError as error:
-        _print_traceback_of_module(error.__cause__)
-        sys.exit(f"Error: {error}")
-    sys.exit(asyncio.run(_run_until_exit(function, args)))
+    prepare_interpreter(target.rpartition(":")[0], args)
+    with asyncio.Runner() as runner:  # a module that asks for the event loop gets the one that will serve it
+        try:
+            function = load_entry_point(target)
+        except SourceError as error:
+            _print_traceback_of_module(error.__cause__)
+            sys.exit(f"Error: {error}")
+        sys.exit(runner.run(_run_until_exit(function, args)))
 
 
 def _print_traceback_of_module(error: BaseException | None) -> None:
@@ -85,6 +88,7 @@ def _build_context(args: Sequence[str]) -> ContainerContext:
         address=_keep_address,
         path=Path,
         write_log=_write_log,
+        owns_process=True,
     )
     working_dir = ""
     if key := variables.get(CONTROL_VARIABLE):

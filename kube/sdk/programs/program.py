@@ -103,10 +103,18 @@ class PodProgram:
         self._context.cleanups.append(client.aclose)
         return client
 
-    async def serve(self, app: object, port: int) -> None:
-        """Serves an aiohttp, ASGI or WSGI application on the pod's ``port``.
+    async def serve(self, app: object, port: int, *, threads: int = 10) -> None:
+        """Serves an aiohttp, ASGI or WSGI application on the pod's ``port``. A WSGI application handles
+        up to ``threads`` requests at a time.
 
         When the container is stopped, this stops listening, and finishes the requests in progress. It installs
         no signal handlers, and writes the application's exceptions to the container's log.
         """
-        await serving.serve(app, (self.host, self.port(port)), self.logger, self._context.is_killed)
+        await serving.serve(
+            app,
+            (self.host, self.port(port)),
+            self.logger,
+            self._context.is_killed,
+            threads=threads,
+            owns_process=self._context.owns_process,
+        )

@@ -5,7 +5,7 @@ import inspect
 import logging
 import sys
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
+from contextlib import closing, nullcontext, suppress
 from typing import Any, Final
 
 _DRAIN_SECONDS: Final = 24 * 3600.0
@@ -14,14 +14,27 @@ _BACKLOG: Final = 1024
 
 
 async def serve(
-    app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
+    app: Any,
+    address: tuple[str, int],
+    logger: logging.Logger,
+    is_killed: Callable[[], bool],
+    *,
+    threads: int = 10,
+    owns_process: bool = False,
 ) -> None:
+    """With ``owns_process``, requests are logged as by the application's usual server."""
     if is_aiohttp_application(app):
-        await _serve_aiohttp(app, address, logger, is_killed)
+        access_log = logging.getLogger("aiohttp.access") if owns_process else None
+        await _serve_aiohttp(app, address, logger, is_killed, access_log)
     elif accepts_arguments(app, 3):
         await _serve_asgi(app, address, logger, is_killed)
     elif accepts_arguments(app, 2):
-        await _serve_wsgi(app, address, logger, is_killed)
+        from kube.sdk.programs.wsgi import WSGIAdapter  # noqa: PLC0415  # lazy import: only WSGI needs it
+
+        if owns_process:
+            logging.getLogger("uvicorn.access").disabled = True
+        with closing(WSGIAdapter(app, threads)) as adapter:
+            await _serve_asgi(adapter, address, logger, is_killed)
     else:
         raise TypeError(f"serve takes an aiohttp.web.Application, an ASGI or a WSGI application, not {app!r}")
 
@@ -43,24 +56,16 @@ def accepts_arguments(function: Any, count: int) -> bool:
     return True
 
 
-async def _serve_wsgi(
-    app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
-) -> None:
-    from kube.sdk.programs.wsgi import WSGIAdapter  # noqa: PLC0415  # lazy import: only WSGI needs it
-
-    adapter = WSGIAdapter(app, 10)
-    try:
-        await _serve_asgi(adapter, address, logger, is_killed)
-    finally:
-        adapter.close()
-
-
 async def _serve_aiohttp(
-    app: Any, address: tuple[str, int], logger: logging.Logger, is_killed: Callable[[], bool]
+    app: Any,
+    address: tuple[str, int],
+    logger: logging.Logger,
+    is_killed: Callable[[], bool],
+    access_log: logging.Logger | None,
 ) -> None:
     from aiohttp import web  # noqa: PLC0415  # lazy import: an ASGI application does not need it
 
-    runner = web.AppRunner(app, logger=logger, access_log=None, shutdown_timeout=_DRAIN_SECONDS)
+    runner = web.AppRunner(app, logger=logger, access_log=access_log, shutdown_timeout=_DRAIN_SECONDS)
     await runner.setup()
     server = runner.server
     assert server is not None

@@ -23,6 +23,8 @@ class _DisconnectedError(ConnectionResetError):
 
 class WSGIAdapter:
     def __init__(self, app: Any, threads: int) -> None:
+        if threads < 1:
+            raise ValueError(f"a WSGI application needs at least one thread, not {threads}")
         self._app = app
         self._middleware = WSGIMiddleware(self._respond, workers=threads)
 

@@ -32,6 +32,7 @@ def module(tmp_path, monkeypatch):
     (tmp_path / "shop.py").write_text(SOURCE)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.setattr(container, "prepare_interpreter", Mock())  # see test_usual_servers.py
     handler = signal.getsignal(signal.SIGTERM)
     yield
     signal.signal(signal.SIGTERM, handler)
@@ -44,7 +45,9 @@ def module(tmp_path, monkeypatch):
         ("shop.py:number()", "^3$"),
         ("shop.py:main()", "^4$"),
         ("shop.py:run", "^5$"),
-        ("shop.py:main", "To call a factory or a main function"),
+        ("shop.py:main", "^4$"),
+        ("shop.py:number(web)", "only literals"),
+        ("shop.py:web", "neither a function"),
         ("shop.py:a-b", "name the program as"),
         ("shop", "name the program as"),
     ],
@@ -64,7 +67,7 @@ def test_a_program_exits_with_its_code_or_an_explanation_and_no_traceback(target
     ],
 )
 async def test_an_application_takes_its_address_from_the_arguments(name, host, args, address, caplog):
-    async def serve(_, port):
+    async def serve(_, port, threads):
         served.append((pod.host, port))
 
     served = []
