@@ -1,6 +1,8 @@
 """The share of the CPUs that other processes used, from given contents of /proc."""
 
 import os
+import socket
+import subprocess
 
 import pytest
 
@@ -71,19 +73,14 @@ def test_without_proc_the_share_is_unknown(proc):
 
 
 @LINUX
-@pytest.mark.parametrize(("port", "found"), [(6443, [2]), (8443, [9])])
-def test_a_cluster_is_its_listener_or_else_the_programs_of_kubernetes(port, found, proc):
-    states = {2: "0A", 3: "01", 4: "0B"}
-    proc(
-        "net/tcp",
-        "\n".join(f"0: 0100007F:192B 0:0 {state} 0 0 0 0 0 {pid}00 1" for pid, state in states.items()),
-    )
-    proc("9/comm", "kube-apiserver\n")
-    for pid in states:
-        descriptors = proc(f"{pid}/comm", "python\n").with_name("fd")
-        descriptors.mkdir()
-        (descriptors / "3").symlink_to(f"socket:[{pid}00]")
-    assert busy.find_cluster_processes(port) == found
+def test_a_cluster_is_its_listener_or_else_the_programs_of_kubernetes(tmp_path):
+    (tmp_path / "k3s").symlink_to("/bin/sh")
+    with subprocess.Popen([tmp_path / "k3s", "-c", "echo; read _"], stdin=-1, stdout=-1) as named:
+        named.stdout.readline()
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            assert os.getpid() in busy.find_cluster_processes(server.getsockname()[1])
+            assert named.pid not in busy.find_cluster_processes(server.getsockname()[1])
+        assert named.pid in busy.find_cluster_processes(0)
 
 
 @pytest.mark.parametrize(

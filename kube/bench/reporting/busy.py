@@ -6,6 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 LIMIT = 0.15
 """The machine counts as busy if other processes use a larger fraction of its CPUs."""
 _LEAST_SECONDS = 0.2
@@ -52,31 +54,20 @@ class Meter:
 
 
 def find_cluster_processes(port: int) -> list[int]:
-    """Returns the processes of the cluster that serves a port of this machine, as far as /proc shows them.
+    """Returns the processes of the cluster that serves a port of this machine, as far as they are visible.
 
     `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
     """
-    sockets = set()
-    for table in Path("/proc/net").glob("tcp*"):
-        for fields in map(str.split, table.read_text().splitlines()):
-            if fields[1].endswith(f":{port:04X}") and fields[3] == "0A":  # the state LISTEN
-                sockets.add(f"socket:[{fields[9]}]")
-    listeners = []
-    named = []
-    for folder in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):  # the process has ended, or is another user's
-            if (folder / "comm").read_text(errors="replace").startswith(_CLUSTER_PROGRAMS):
-                named.append(int(folder.name))
-            elif any(_read_link(each) in sockets for each in (folder / "fd").iterdir()):
-                listeners.append(int(folder.name))
-    return listeners or named
-
-
-def _read_link(path: Path) -> str:
-    try:
-        return str(path.readlink())
-    except FileNotFoundError:
-        return ""
+    with suppress(psutil.Error, OSError):  # on macOS, only root may list sockets
+        listeners = {
+            each.pid
+            for each in psutil.net_connections("tcp")
+            if each.pid and each.status == psutil.CONN_LISTEN and each.laddr[1:] == (port,)
+        }
+        processes = psutil.process_iter(["name"], ad_value="")
+        named = {each.pid for each in processes if each.info["name"].startswith(_CLUSTER_PROGRAMS)}
+        return sorted(listeners - named or named)
+    return []
 
 
 def _read_process_seconds(pid: int) -> float:

@@ -6,10 +6,14 @@ The check needs Linux. Other systems forward only the ports that the cluster ass
 for a host image.
 """
 
+import os
+import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
+
+import psutil
 
 _PROC: Final = Path("/proc")
 _TCP_LISTEN_STATE: Final = "0A"
@@ -21,15 +25,18 @@ def can_list_listeners() -> bool:
 
 def is_session_listening(session: int, port: int) -> bool:
     """Returns whether any process in the session is listening on the TCP port."""
-    sockets = dict(_list_listening_sockets(port)).keys()
-    return bool(sockets) and any(
-        not sockets.isdisjoint(_list_open_files(process)) for process in _session_processes(session)
-    )
+    if sys.platform != "win32" and can_list_listeners():
+        for pid in psutil.pids():
+            with suppress(OSError, psutil.Error):
+                sockets = psutil.Process(pid).net_connections("tcp") if os.getsid(pid) == session else ()
+                if any(each.status == psutil.CONN_LISTEN and each.laddr.port == port for each in sockets):
+                    return True
+    return False
 
 
 def find_listening_processes(port: int) -> list[int]:
     """Returns the PIDs that listen on a TCP port. Another user's open files are hidden, so all processes of
-    that user count, unless it is root.
+    that user count, unless it is root. psutil does not report a socket's owner.
     """
     sockets = dict(_list_listening_sockets(port))
     found = []
@@ -49,15 +56,6 @@ def _list_listening_sockets(port: int) -> Iterator[tuple[str, int]]:
                 fields = line.split()
                 if fields[3] == _TCP_LISTEN_STATE and int(fields[1].rpartition(":")[2], 16) == port:
                     yield f"socket:[{fields[9]}]", int(fields[7])
-
-
-def _session_processes(session: int) -> Iterator[Path]:
-    for process in _PROC.glob("[0-9]*"):
-        with suppress(OSError):
-            # The fields are: PID, (name), state, parent, group, session. The name may contain spaces, so
-            # split after it.
-            if int((process / "stat").read_text().rpartition(")")[2].split()[3]) == session:
-                yield process
 
 
 def _list_open_files(process: Path) -> Iterator[str]:

@@ -1,13 +1,12 @@
 """The HTTP pages that etcd serves in addition to gRPC: health, version and Prometheus metrics."""
 
 import json
-import mmap
 from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
-from pathlib import Path
 from typing import Final
 
+from kube.base.process.metrics import read_resident_bytes
 from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
 from kube.etcd.server.health_pages import build_health_endpoint_handlers
 from kube.etcd.server.maintenance_service import SERVER_VERSION
@@ -16,7 +15,6 @@ from kube.store.errors import StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
 
-_PROC_STATM_PATH: Final = Path("/proc/self/statm")
 _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] = (
     ("etcd_server_has_leader", "gauge", "Whether a leader exists.", lambda status: int(status.leader != 0)),
     (
@@ -92,13 +90,7 @@ async def _serve_metrics(store: LocalStore, _: Query) -> SimpleHttpResponse:
 
 
 def _resident_memory_metric_lines() -> list[str]:
-    """Returns the resident memory metric, or nothing if the system has no /proc. ``etcdctl check datascale``
-    reads this metric.
-    """
-    try:
-        pages = int(_PROC_STATM_PATH.read_text().split()[1])
-    except OSError:
-        return []
-    size = pages * mmap.PAGESIZE
+    """``etcdctl check datascale`` reads this metric."""
+    size = read_resident_bytes()
     name = "process_resident_memory_bytes"
     return [f"# HELP {name} Resident memory size in bytes.\n# TYPE {name} gauge\n{name} {size}\n"]

@@ -6,13 +6,13 @@ Semantics: cAdvisor's statistics for the root cgroup, and pkg/kubelet/stats/host
 import os
 import time
 from collections.abc import Mapping
-from mmap import PAGESIZE
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.base.process.metrics import read_resident_bytes
 from kube.cri.oci import cgroups
 from kube.cri.stats import CpuUsage, FilesystemUsage, MemoryUsage, PsiStats, SwapUsage
 from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
@@ -50,7 +50,7 @@ def read_pressure_stats() -> Mapping[str, PsiStats]:
 
 
 def read_own_process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
-    resident = int((_PROC / "self/statm").read_text().split()[1]) * PAGESIZE
+    resident = read_resident_bytes()
     return CpuUsage(now, time.process_time_ns()), MemoryUsage(now, resident, rss_bytes=resident)
 
 
