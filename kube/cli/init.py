@@ -17,6 +17,7 @@ TEMPLATES: Final = {
     "services": ("services", ("pytest",), "pytest"),
     "jobs": ("jobs", ("pytest",), "pytest"),
     "web": ("web", ("fastapi", "uvicorn"), "uvicorn app:app"),
+    "workers": ("workers", ("fastapi",), "uvicorn gateway:app"),
     "what-if": ("what-if", (), "kube simulate today.yaml autoscaled.yaml"),
     "benchmark": ("benchmark", (), "kube bench run workload.yaml"),
 }
@@ -34,6 +35,7 @@ def init(template: str, directory: Path) -> None:
     services   a front end, an API and a database whose pods are coroutines
     jobs       an aiohttp service whose Jobs are coroutines, and survive a crash
     web        a FastAPI application with a cluster inside
+    workers    a FastAPI application that runs Jobs and autoscaled workers
     what-if    scenarios for kube simulate, with a dump of a cluster
     benchmark  a workload file for kube bench run, with an application
     """  # noqa: D301  # \b keeps click from wrapping the table

@@ -104,8 +104,10 @@ class ObjectWaiter:
             client, resource, namespace, self.selectors, self.retries, slots=slots
         )
 
-    async def wait_until(self, done: Callable[[Any], object], seconds: float | None) -> bool:
-        """Waits until ``done`` is true for every object. Returns False on timeout.
+    async def wait_until(
+        self, done: Callable[[Any], object], seconds: float | None, is_hopeless: Callable[[], object] = bool
+    ) -> bool:
+        """Waits until ``done`` is true for every object. Returns False on timeout, or if ``is_hopeless``.
 
         ``done`` may be ``async``. While no object exists, it is called with None.
         """
@@ -120,6 +122,8 @@ class ObjectWaiter:
                             break
                     else:
                         break
+                    if is_hopeless():
+                        return False
         except TimeoutError:
             if not limit.expired():  # the predicate raised the TimeoutError
                 raise

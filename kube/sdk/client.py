@@ -84,6 +84,7 @@ if TYPE_CHECKING:
     from kube.client.classes import codec
     from kube.client.classes.model import CustomResource
     from kube.sdk import convert, manifests, owners, sources, waits
+    from kube.sdk.pods import job_pods
     from kube.sdk.status import changes as status_changes
     from kube.sdk.status import writer as status_writer
     from kube.sdk.status.history import CallHistory
@@ -93,6 +94,7 @@ else:
     # Import lazily: many programs need neither these modules nor the YAML parser.
     codec = LazyModule("kube.client.classes.codec")
     convert = LazyModule("kube.sdk.convert")
+    job_pods = LazyModule("kube.sdk.pods.job_pods")
     sources = LazyModule("kube.sdk.sources")
     status_changes = LazyModule("kube.sdk.status.changes")
     status_writer = LazyModule("kube.sdk.status.writer")
@@ -771,7 +773,7 @@ class Client(TypedClient):
         With ``label_selector`` instead of a name, waits until at least one object matches and all matches
         satisfy the predicate, and returns them all. The wait survives server restarts. After ``timeout``,
         raises a TimeoutError that describes the last observed state and why the object's pods are not
-        running.
+        running. It raises that error at once if a Job or a pod has finished in another state than the awaited one.
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
@@ -807,9 +809,20 @@ class Client(TypedClient):
             )
         else:
             wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace), self._watch_slots)
-        if not await wait.wait_until(goal.is_met, _timeout_to_seconds(timeout)):
-            raise await self._build_timeout_error(wait, goal.timeout_hint())
+        await self._wait_for_goal(wait, goal, _timeout_to_seconds(timeout))
         return tuple(map(goal.convert, wait.objects)) if is_many else cast("T", goal.convert(wait.last))
+
+    async def _wait_for_goal(
+        self, wait: ObjectWaiter, goal: "waits.WaitCondition", seconds: float | None
+    ) -> None:
+        __tracebackhide__ = True
+        if await wait.wait_until(goal.is_met, seconds, lambda: goal.find_final_state(wait)):
+            return
+        if state := goal.find_final_state(wait):
+            hint = f"The wait has ended early, because the {wait.resource.kind} is {state}, which is final.\n"
+        else:
+            hint = goal.timeout_hint()
+        raise await self._build_timeout_error(wait, hint)
 
     async def wait_for_deletion(
         self,
@@ -969,7 +982,7 @@ class Client(TypedClient):
         tail_lines: int | None = None,
     ) -> AsyncGenerator[str, None]:
         """Streams the log line by line, without line terminators, until the container exits. The arguments
-        are as for ``logs``.
+        are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started.
         """
         options = PodLogOptions(container=container, follow=True, tail_lines=tail_lines)
         request = await self._build_pod_request(pod, namespace, "log", options)
@@ -1016,9 +1029,10 @@ class Client(TypedClient):
                 f'pass a pod, its name or a string like "deployment/web", not {type(given).__name__}'
             )
         resource, name, namespace = await self._resolve_target(treat_bare_name_as_pod(given), "", namespace)
-        return await targets.build_pod_request(
-            self, await self.get(resource, name, namespace=namespace), subresource, wish
-        )
+        obj = await self.get(resource, name, namespace=namespace)
+        if subresource == "log" and wish.follow:
+            obj = await job_pods.wait_for_started_pod(self, obj, wish.container, self._watch_slots)
+        return await targets.build_pod_request(self, obj, subresource, wish)
 
     def _get_pod_streams(self) -> PodStreams:
         if self._local_streams is not None:

@@ -2,12 +2,31 @@
 
 from collections.abc import Callable
 from difflib import get_close_matches
-from typing import Any
+from typing import Any, Final
 
 from kube.api import readiness
 from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.types.batch_v1 import Job
+from kube.api.types.core_v1 import Pod
 from kube.client.classes import codec
 from kube.client.errors import ClassMismatchError
+from kube.client.wait import ObjectWaiter
+
+_FINAL_STATES: Final[dict[type, tuple[str, str]]] = {
+    Job: ("Complete", "Failed"),
+    Pod: ("Succeeded", "Failed"),
+}
+_LIFECYCLE_STATES: Final = (
+    "complete",
+    "failed",
+    "succeeded",
+    "running",
+    "pending",
+    "ready",
+    "containersready",
+)
+_OWNERS_WITH_NEW_NAMES: Final = ("CronJob", "Job", "ReplicaSet", "DaemonSet")
+"""Other owners, such as a StatefulSet or an operator, may create a finished object again under its name."""
 
 
 class WaitCondition:
@@ -19,6 +38,7 @@ class WaitCondition:
         """``cls`` is the user's class, if the kind was given as one."""
         self._cls = cls
         self._is_function = callable(wanted)
+        self._is_default = wanted is None
         self._mismatch = ""
         self._name = ""
         self._seen: set[str] = set()
@@ -44,6 +64,27 @@ class WaitCondition:
             return False
         # A named condition is looked up in the stored object, because the class may lack the conditions.
         return self._predicate(converted if self._is_function else obj)
+
+    def find_final_state(self, wait: ObjectWaiter) -> str:
+        """Returns the state of a Job or a pod that has finished without meeting the condition, and makes that
+        object the wait's ``last``. Returns "" if the wait can still succeed.
+        """
+        states = _FINAL_STATES.get(type(wait.last))
+        if states is None or not (self._is_default or self._name.lower() in _LIFECYCLE_STATES):
+            return ""
+        # A selector's wait also succeeds if an owner deletes the object.
+        harmless = _OWNERS_WITH_NEW_NAMES if wait.name else ()
+        for obj in wait.objects:
+            metadata = obj.metadata
+            if metadata.deletion_timestamp or any(
+                each.kind not in harmless for each in metadata.owner_references
+            ):
+                continue
+            for state in states:
+                if readiness.has_condition(state)(obj) and not self._predicate(obj):
+                    wait.last = obj
+                    return state
+        return ""
 
     def convert(self, obj: Any) -> Any:
         """Returns the object in the type that the user asked for."""

@@ -1,6 +1,7 @@
 """Explains the pods of a Deployment, a Service or any other object that selects pods."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from msgspec import Struct
@@ -11,14 +12,16 @@ from kube.api.helpers.pods import is_pod_active, is_pod_ready, is_pod_terminal
 from kube.api.helpers.services import LOAD_BALANCER
 from kube.api.printers.pods import POD as POD_COLUMNS
 from kube.api.resources import Resource
+from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import Event, Pod, Service
 from kube.apimachinery import fields
-from kube.apimachinery.errors import ApiError, bad_request
+from kube.apimachinery.errors import ApiError, NotFoundError, bad_request
 from kube.apimachinery.labels import Selector, parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import find_condition, has_condition, is_controlled_by
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
+from kube.why.autoscalers import explain_autoscaler
 from kube.why.evidence import Finding, event_last_seen_time
 from kube.why.load_balancers import explain_missing_address
 from kube.why.services import explain_service
@@ -90,6 +93,8 @@ async def explain_workload(
     """Returns a summary of the workload and one representative pod, preferably one that is not ready. Raises
     ApiError.
     """
+    if resource.kind == "HorizontalPodAutoscaler":
+        return await _explain_autoscaled_workload(client, name, namespace, now)
     if resource.kind not in _DESIRED_POD_COUNTS:
         raise bad_request(f"{resource.kind} has no pods of its own; ask for one of: pod, {', '.join(KINDS)}")
     obj: Any = await client.get(resource, name, namespace=namespace)
@@ -107,6 +112,8 @@ async def explain_workload(
     )
     if resource.kind == "Service" and obj.spec.type == LOAD_BALANCER and not obj.status.load_balancer.ingress:
         findings = (explain_missing_address(obj, await _list_events(client, obj)), *findings)
+    if resource.kind == "StatefulSet":
+        findings = (*_explain_outdated_pods(obj, pods), *findings)
     made = tuple(
         PodStatusGroup(status, is_fine, tuple(pod.metadata.name for pod in members))
         for (is_fine, status), members in ordered
@@ -115,6 +122,36 @@ async def explain_workload(
         Workload(resource.kind, name, namespace, wanted, made, findings),
         ordered[0][1][0] if ordered else None,
     )
+
+
+async def _explain_autoscaled_workload(
+    client: TypedClient, name: str, namespace: str, now: float
+) -> tuple[Workload, Pod | None]:
+    autoscaler = await client.get(HorizontalPodAutoscaler, name, namespace=namespace)
+    target = autoscaler.spec.scale_target_ref
+    workload = Workload(autoscaler.kind, name, namespace, None, (), ())
+    pod, pods = None, []
+    if target.kind in KINDS:
+        resource = client.resources.resolve(target.kind)[0]
+        with suppress(NotFoundError):  # the autoscaler's conditions say so
+            workload, pod = await explain_workload(client, resource, target.name, namespace, now)
+            obj = await client.get(resource, target.name, namespace=namespace)
+            pods = await list_workload_pods(client, target.kind, obj)
+    return replace(workload, findings=(*explain_autoscaler(autoscaler, pods), *workload.findings)), pod
+
+
+def _explain_outdated_pods(stateful_set: Any, pods: Iterable[Pod]) -> Iterator[Finding]:
+    """A rollout waits for a broken pod instead of replacing it (Kubernetes' "forced rollback")."""
+    revision = stateful_set.status.update_revision
+    for pod in pods:
+        name = pod.metadata.name
+        is_outdated = revision and pod.metadata.labels.get("controller-revision-hash") != revision
+        if is_outdated and is_pod_active(pod) and not is_pod_ready(pod):
+            yield Finding(
+                "OutdatedPod",
+                f"The pod {name} still has an old template, and is not replaced while it is not ready.",
+                f"If it does not recover, run: kubectl delete pod {name} -n {pod.metadata.namespace}",
+            )
 
 
 async def add_service_findings(client: TypedClient, workload: Workload) -> Workload:

@@ -1,15 +1,18 @@
 """A host image on a simulated node behaves as it does on a real node."""
 
 import asyncio
+import subprocess
 from contextlib import aclosing
 from uuid import uuid4
 
 import psutil
 import pytest
 
-from kube import Cluster
+from kube import Cluster, write_kubeconfig
+from kube.apimachinery.quantity import parse_quantity
 from kube.cri.simulated.streams import SimulatedStreams
 from tests.cri.programs.workloads import build_pod, build_service, connect
+from tests.e2e.harness import first_kubectl
 from tests.platforms import needs
 
 pytestmark = [pytest.mark.long, needs.shell]
@@ -70,6 +73,41 @@ async def test_a_shutdown_names_the_containers_that_it_had_to_kill(settings, lim
         await start(cluster, "stuck", IDLE.replace("exit", "''"), spec={"terminationGracePeriodSeconds": 1})
     expected = ": stuck/main. Let" if limit else ": slow/main, stuck/main. Pass shutdown_grace_period"
     assert expected in caplog.text
+
+
+@needs.proc
+async def test_a_process_and_its_execs_start_in_the_same_state(settings, real_node):
+    script = (
+        "echo $(grep -E 'SigIgn|SigBlk' /proc/self/status) $(cat /var/run/secrets/*/*/namespace) $HOSTNAME"
+    )
+    async with Cluster(**settings) as cluster:
+        main = await start(cluster, "web", f"{script}; {IDLE}")
+        other = (await cluster.client.exec("web", "sh", stdin=script)).stdout
+    assert main.split() == other.split() == ["SigBlk:", "0" * 16, "SigIgn:", "0" * 16, "default", "web"]
+
+
+async def test_kubectl_copies_files_and_directories_in_both_directions(settings, tmp_path):
+    kubectl = [first_kubectl(), "--kubeconfig=config", "--cache-dir=cache", "cp"]
+    (tmp_path / "in").write_bytes(bytes(range(256)) * 10_000)
+    volumes = {"volumes": [{"name": "v", "emptyDir": {}}]}
+    async with Cluster(**settings) as cluster:
+        write_kubeconfig(tmp_path / "config", cluster.kubeconfig())
+        await start(cluster, "web", IDLE, spec=volumes, volumeMounts=[{"name": "v", "mountPath": "/results"}])
+        for paths in (("in", "web:/results/a b"), ("web:/results/a b", "out"), ("web:/results", "all")):
+            await asyncio.to_thread(subprocess.run, [*kubectl, *paths], cwd=tmp_path, check=True)
+    assert len({(tmp_path / each).read_bytes() for each in ("in", "out", "all/a b")}) == 1
+
+
+async def test_the_metrics_of_a_container_include_its_children(settings):
+    child = "import time; a = b'x' * (200 << 20); print('up'); time.sleep(600)"
+    async with Cluster(**settings) as cluster:
+        await start(cluster, "large", f'trap exit TERM; python -c "{child}" & wait')
+        await start(cluster, "small", "trap exit TERM; echo up; sleep 600 & wait")
+        async with asyncio.timeout(SECONDS):
+            while len(found := await cluster.client.list("pods.metrics.k8s.io")) < 2:  # noqa: ASYNC110  # metrics have no watch
+                await asyncio.sleep(0.5)
+    large, small = (parse_quantity(each.containers[0].usage["memory"]) / 1e9 for each in found)
+    assert small < 50 << 20 < 200 << 20 < large
 
 
 class SlowTerminal:

@@ -1,6 +1,7 @@
 """Starts host programs for containers, and stops them when the container, the cluster or this process stops."""
 
 import asyncio
+import sys
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -16,7 +17,8 @@ from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcess
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.entry_points import build_rule_environment
-from kube.cri.programs.log import HostProgramContainerLog
+from kube.cri.programs.hints import explain_failure
+from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.network import Address, PodNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.process_spec import resolve_command
@@ -24,6 +26,7 @@ from kube.cri.programs.processes import HostProcesses
 from kube.cri.programs.rewriting import PortAndPathRewriter
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
+from kube.cri.programs.usage import UsageMeter
 
 Access = Callable[[], tuple[str, bytes] | None]
 """Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""
@@ -54,6 +57,7 @@ class HostProgramRunner:
         self._wrap_context = wrap_context
         self._tasks = HostTaskOwner("programs")
         self._cleanups = TaskOwner("cleanup of programs")
+        self._meter = UsageMeter(clock)
         self._programs: dict[ContainerProcessOrTask, None] = {}
         self._processes = HostProcesses(self.network, self.directories)
 
@@ -72,6 +76,9 @@ class HostProgramRunner:
         """Takes a pod off the network. Its files stay."""
         if (pod := self.pods.pop(pod_uid, None)) is not None:
             self.network.remove_pod(pod)
+
+    async def measure_usage(self) -> None:
+        await self._meter.refresh(self._programs)
 
     async def resolve_port(self, pod_uid: str, port: int) -> Address | None:
         """Returns the address on the host that serves a pod's port, if there is one."""
@@ -148,6 +155,12 @@ class HostProgramRunner:
             prefix = build_launcher_prefix(container, self.directories.ensure_pod_dir(pod.uid))
             return [*prefix, *resolve_command(own, arguments, rule.environment, "")]
 
+        def write_log(text: str, stream: Stream) -> None:
+            program.log.write_lines(text, stream)
+            if stream == "stderr" and program.virtual_process is None and (error := sys.exception()):
+                for hint in explain_failure(error, text, variables):
+                    program.log.write_lines(hint, stream)
+
         return ContainerContext(
             name=sandbox.name,
             namespace=sandbox.namespace,
@@ -158,7 +171,7 @@ class HostProgramRunner:
             port=host_port,
             address=partial(self.network.resolve_address, pod),
             path=MountedPaths(container).resolve,
-            write_log=program.log.write_lines,
+            write_log=write_log,
             is_killed=lambda: program.is_killed,
             pod=pod.spec,
             launch=PodProcessLaunchHooks(

@@ -13,6 +13,7 @@ from kube.api.helpers.pods import find_port, is_pod_active, is_pod_ready
 from kube.api.types.core_v1 import Pod, PodPortForwardOptions, Service
 from kube.apimachinery import labels
 from kube.apimachinery.errors import NOT_FOUND, ApiError, bad_request
+from kube.apimachinery.meta.accessor import find_condition
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
 
@@ -25,8 +26,7 @@ async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wis
     """
     pod = await _select_pod(client, obj)
     if subresource != "portforward":
-        default = pod.metadata.annotations.get(_DEFAULT_CONTAINER) or pod.spec.containers[0].name
-        options = replace(wish, container=wish.container or default)
+        options = replace(wish, container=wish.container or get_default_container(pod))
     elif pod.status.phase == "Running":
         options = PodPortForwardOptions(ports=(_resolve_port(obj, pod, wish),))
     else:
@@ -39,6 +39,10 @@ async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wis
         subresource=subresource,
         body=options,
     )
+
+
+def get_default_container(pod: Pod) -> str:
+    return pod.metadata.annotations.get(_DEFAULT_CONTAINER) or pod.spec.containers[0].name
 
 
 async def _select_pod(client: TypedClient, obj: Any) -> Pod:
@@ -56,7 +60,9 @@ async def _select_pod(client: TypedClient, obj: Any) -> Pod:
     )
     pods = await client.list(Pod, namespace=obj.metadata.namespace, label_selector=str(selector))
     if not pods:
-        raise ApiError(404, NOT_FOUND, f"{what} has no pods yet")
+        failure = find_condition(obj.status.conditions, "Failed") if obj.kind == "Job" else None
+        why = " yet" if failure is None else f", and has failed: {failure.reason}"
+        raise ApiError(404, NOT_FOUND, f"{what} has no pods{why}")
     return max(pods, key=lambda pod: (is_pod_active(pod), is_pod_ready(pod), pod.status.phase != "Pending"))
 
 
