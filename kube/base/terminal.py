@@ -1,6 +1,7 @@
 """Writes other programs' text to a terminal, which may stall."""
 
 import os
+import re
 import sys
 import threading
 from collections.abc import Callable
@@ -12,11 +13,12 @@ from typing import Final
 _MAX_PENDING_CHARACTERS: Final = 4 << 20
 _ENTRY_OVERHEAD: Final = 200
 _DRAIN_SECONDS: Final = 1.0
+_COLOUR_PATTERN: Final = re.compile(rb"\x1b\[[0-9;:]*m|\x1b\[0?K|\x1b\(B")
 
 
 def to_printable(line: bytes) -> str:
-    """Escapes control characters, so that a line can't move the cursor or forge another line."""
-    text = line.decode(errors="backslashreplace").rstrip("\r\n").expandtabs()
+    """Drops colours and escapes other control characters, so that a line can't move the cursor or forge another line."""
+    text = _COLOUR_PATTERN.sub(b"", line).decode(errors="backslashreplace").rstrip("\r\n").expandtabs()
     if text.isprintable():
         return text
     return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

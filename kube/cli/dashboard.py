@@ -6,8 +6,8 @@ from typing import Final
 
 import click
 
-from kube.cli.clusters import validate_cluster_name
 from kube.cli.errors import CommandError
+from kube.cli.target import find_name_from_environment, name_option
 from kube.cluster.names import DEFAULT, NamedCluster, list_running_clusters
 
 SIGNAL_KEY: Final = "dashboardSignal"
@@ -16,18 +16,14 @@ _TIMEOUT_SECONDS: Final = 30
 
 
 @click.command()
-@click.option(
-    "--name",
-    callback=validate_cluster_name,
-    help="The cluster, as in kube list.  [default: the one named default, or the only one]",
-)
+@name_option
 def dashboard(name: str | None) -> None:
     """Print the link to the dashboard of a running cluster.
 
     If the cluster was started without --dashboard, it serves the page from now on.
     """
     running = {facts["name"]: facts for facts in list_running_clusters()}
-    name = name or (next(iter(running)) if len(running) == 1 else DEFAULT)
+    name = name or find_name_from_environment() or (next(iter(running)) if len(running) == 1 else DEFAULT)
     if name not in running:
         choices = (
             f"choose one of {', '.join(running)} with --name"

@@ -42,6 +42,17 @@ def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
     return Path((cluster.read_info() or {}).get("kubeconfig", cluster.kubeconfig)).expanduser()
 
 
+def find_name_from_environment() -> str | None:
+    """Returns the name of the running cluster that $KUBECONFIG points to, if there is one."""
+    path = _kubeconfig_from_environment()
+    names = [each["name"] for each in list_running_clusters() if Path(each["kubeconfig"]) == path]
+    if path is not None and not names:
+        raise CommandError(
+            "the cluster of $KUBECONFIG is not in kube list: start it with --name or --dashboard, or pass --name here"
+        )
+    return names[0] if names else None
+
+
 def _default_running_cluster_name() -> str:
     names = [facts["name"] for facts in list_running_clusters()] or [DEFAULT]
     if len(names) > 1 and DEFAULT not in names:

@@ -198,10 +198,13 @@ class Cluster:
     async def _apply_manifests(self) -> None:
         if not self.config.has_lasting_store:
             items: list[Any] = manifests.read_manifests(self.config.manifests)
-            await self.client.apply(items)
+            await self._create_manifest_client().apply(items)
             return
         update = self._manifest_update or await self._create_manifest_update()
         await update.finish(self._steps)
+
+    def _create_manifest_client(self) -> "Client":
+        return self.client
 
     async def _create_manifest_update(self) -> "manifests.ManifestUpdate":
         record = manifests.ManifestRecord(self.store)
@@ -209,7 +212,10 @@ class Cluster:
             is_replica = self._cluster_store.directory is not None or not await registry.is_alone()
             record = manifests.ManifestRecord(self.store, registry.own.place, is_replica)
         return manifests.ManifestUpdate(
-            self.client, record, self.config.manifests, skips_immutable=self._skips_immutable_changes
+            self._create_manifest_client(),
+            record,
+            self.config.manifests,
+            skips_immutable=self._skips_immutable_changes,
         )
 
     async def _start(self) -> None:

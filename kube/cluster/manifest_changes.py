@@ -9,6 +9,7 @@ import msgspec
 from kube.apimachinery.errors import AlreadyExistsError, ApiError
 from kube.base.logging import USER, get_logger
 from kube.sdk.client import Client
+from kube.sdk.manifests import find_rejected_item
 from kube.sdk.sources import ManifestItem
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store
@@ -43,6 +44,11 @@ def describe_item(item: ManifestItem) -> str:
 
 def locate_item(item: ManifestItem) -> str:
     return "the manifests" if item.place is None else f"{item.place.name}, line {item.place.document.line}"
+
+
+def describe_rejection(error: ApiError) -> str:
+    item = find_rejected_item(error)
+    return error.message if item is None else f"cannot apply {locate_item(item)}: {error.message}"
 
 
 def merge_definitions(items: Iterable[ManifestItem]) -> list[ManifestItem]:

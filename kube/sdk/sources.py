@@ -14,11 +14,14 @@ from glob import glob
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+import msgspec
+
 from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.base.paths import expand_path
+from kube.base.text import EncodingError, decode_and_normalize_text
 from kube.client import manifest, models
 from kube.client.classes import codec
 from kube.client.documents import DocumentError, ManifestDocument, parse_manifest_documents
@@ -29,6 +32,7 @@ from kube.sdk import convert
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
 MANIFEST_SUFFIXES: Final = (".json", ".yaml", ".yml")
+_LARGE_FILE_BYTES: Final = 1 << 20
 _MANIFEST_TEXT_PATTERN: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 """Distinguishes the content of a manifest from a file path."""
 
@@ -169,16 +173,33 @@ def _list_manifest_files(path: Path) -> list[Path]:
 
 
 def read_files_leniently(path: Path, warnings: list[str]) -> Iterator[ManifestItem]:
-    """Like ``read_objects``, but the last of two equal YAML keys wins, as with kubectl."""
     for file in _list_manifest_files(path):
-        repeated: list[str] = []
-        yield from _parse_manifest(file.read_bytes(), str(file), repeated)
-        warnings += (f"{file}: {each}, so its last value is used" for each in repeated)
+        yield from parse_leniently(file.read_bytes(), str(file), warnings)
+
+
+def parse_leniently(data: bytes, name: str, warnings: list[str]) -> Iterator[ManifestItem]:
+    """Like ``read_objects``, but the last of two equal YAML keys wins, as with kubectl."""
+    repeated: list[str] = []
+    yield from _parse_manifest(data, name, repeated)
+    warnings += (f"{name}: {each}, so its last value is used" for each in repeated)
+
+
+def _is_other_data(data: str | bytes) -> bool:
+    """Recognizes a large file that is no manifest, because parsing it as YAML would take minutes."""
+    try:
+        text = decode_and_normalize_text(data)
+        return "kind" not in text or "kind" not in msgspec.json.decode(text, type=dict[str, msgspec.Raw])
+    except msgspec.ValidationError:
+        return text.lstrip().startswith("[")
+    except (EncodingError, msgspec.DecodeError, RecursionError):
+        return False
 
 
 def _parse_manifest(
     text: str | bytes, name: str, repeated: list[str] | None = None
 ) -> Iterator[ManifestItem]:
+    if len(text) > _LARGE_FILE_BYTES and _is_other_data(text):
+        raise bad_request(f"{name} is not a Kubernetes manifest: move it, or name only the manifests")
     is_empty = True
     try:
         for document in parse_manifest_documents(text, repeated):

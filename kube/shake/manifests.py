@@ -2,13 +2,10 @@
 user's own kubectl and helm.
 """
 
-import os
-import subprocess
 from collections.abc import Sequence
 from copy import deepcopy
 from functools import partial
-from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, cast
 
 from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import ApiError
@@ -16,21 +13,15 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cluster.cluster import Cluster
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
 from kube.sdk import sources
 from kube.sdk.client import Client
+from kube.sdk.rendering import find_render_command, render
 from kube.shake.core import installation
 from kube.shake.core.installation import Json, OperatorDeployment
 from kube.shake.settings import ShakeSettings, ShakeSetupError
-
-_KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-_HELM: Final = (
-    *("helm", "template", "shake", "--namespace=default", "--include-crds", "--no-hooks", "--skip-tests"),
-    *(f"--kube-version={KUBERNETES_GIT_VERSION}", "--api-versions=cert-manager.io/v1"),
-)
 
 
 def read_manifests(source: Any) -> list[sources.ManifestItem]:
@@ -45,12 +36,8 @@ def read_manifests(source: Any) -> list[sources.ManifestItem]:
             *(item for each in source if not isinstance(each, type) for item in read_manifests(each)),
         ]
     try:
-        if command := _get_render_command(source):
-            return list(
-                sources.read_objects(
-                    _run_command(command), f"the output of {' '.join(command[:2])} for {source}"
-                )
-            )
+        if command := find_render_command(source, "shake", "--no-hooks", "--api-versions=cert-manager.io/v1"):
+            return list(sources.read_objects(*render(command)))
         return [each._replace(tree=deepcopy(dict(each.tree))) for each in sources.read_objects(source)]
     except (ApiError, OSError) as error:
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
@@ -58,30 +45,6 @@ def read_manifests(source: Any) -> list[sources.ManifestItem]:
 
 def to_dicts(items: Sequence[sources.ManifestItem]) -> list[Json]:
     return [cast("Json", each.tree) for each in items]
-
-
-def _get_render_command(source: Any) -> Sequence[str]:
-    # ``source`` may be a long YAML string. Path.exists would raise for it, but os.path.exists does not.
-    if not isinstance(source, str | os.PathLike) or not os.path.exists(source):  # noqa: PTH110
-        return ()
-    path = Path(source).absolute()
-    if any((path / name).is_file() for name in _KUSTOMIZATIONS):
-        return ("kubectl", "kustomize", str(path))
-    return (*_HELM, str(path)) if (path / "Chart.yaml").is_file() or path.suffix == ".tgz" else ()
-
-
-def _run_command(command: Sequence[str]) -> bytes:
-    try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # runs the user's kubectl or helm
-    except FileNotFoundError:
-        raise OSError(
-            f"{command[-1]} needs {command[0]}: install it, or give the rendered manifests"
-        ) from None
-    if done.returncode:
-        raise OSError(
-            f"{' '.join(command[:2])} {command[-1]}: {done.stderr.decode(errors='replace').strip()}"
-        )
-    return done.stdout
 
 
 async def apply_setup_manifests(

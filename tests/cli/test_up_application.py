@@ -9,7 +9,8 @@ from kube.api.types.core_v1 import Service
 from kube.cli.errors import CommandError
 from kube.cli.flags.programs import load_image_rules
 from kube.cli.main import kube
-from kube.cli.up.application import describe_application, read_manifests
+from kube.cli.up.application import describe_application
+from kube.cli.up.sources import read_manifests
 from kube.cluster.config import ClusterConfig
 from kube.sdk.sources import read_objects
 from tests.cluster.harness import build_namespaced, create_api

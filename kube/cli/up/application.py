@@ -1,39 +1,16 @@
-"""``kube up -f``: reads an application's manifests, and finds out where it can be reached."""
+"""``kube up -f``: finds out where an application can be reached."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import Any
 
 from kube.api.types.core_v1 import Service
-from kube.apimachinery.errors import ApiError
-from kube.cli.errors import CommandError, warn
+from kube.cli.errors import warn
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import RUNTIMES
 from kube.cluster.names import Facts
 from kube.cri.programs.rules import has_rule
-from kube.sdk.sources import MANIFEST_SUFFIXES, ManifestItem, read_files_leniently
-
-
-def read_manifests(paths: Sequence[Path], *, recursive: bool) -> list[ManifestItem]:
-    """Returns the Services first, so that every pod gets their variables. Raises CommandError."""
-    sources: list[Path] = []
-    for path in map(Path.expanduser, paths):
-        files = sorted(
-            each for each in path.rglob("*") if each.suffix in MANIFEST_SUFFIXES and each.is_file()
-        )
-        if not recursive and any(each.parent != path for each in files):
-            warn([f"the subdirectories of {path} are not applied: add --recursive to include them"])
-        sources += files if recursive and files else [path]
-    warnings: list[str] = []
-    try:
-        items = [item for each in sources for item in read_files_leniently(each, warnings)]
-    except ApiError as error:
-        raise CommandError(error.message) from None
-    except OSError as error:
-        raise CommandError(f"cannot read {error.filename}: {error.strerror}") from None
-    warn(warnings)
-    return sorted(items, key=lambda each: each.type != ("v1", "Service"))
+from kube.sdk.sources import ManifestItem
 
 
 async def describe_application(cluster: Cluster, items: Sequence[ManifestItem]) -> Facts:

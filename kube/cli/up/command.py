@@ -158,8 +158,9 @@ GROUPS: Final = {
     "-f",
     "files",
     multiple=True,
-    type=click.Path(path_type=Path),
-    help="Apply this file or directory of manifests, and print the local addresses of its Services. Can be repeated.",
+    type=click.Path(allow_dash=True),
+    help="Apply this file, directory, URL, kustomization or Helm chart, or - for standard input, and print "
+    "the local addresses of its Services. Can be repeated.",
 )
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
@@ -248,7 +249,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     dns_upstreams: tuple[str, ...],
     publish: tuple[str, ...],
     load_balancers: bool,
-    files: tuple[Path, ...],
+    files: tuple[str, ...],
     recursive: bool,
     programs: tuple[str, ...],
     programs_file: Path | None,
@@ -267,7 +268,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if detach:
         from kube.cli.up.detached import start_detached  # noqa: PLC0415  # lazy import: only needed with --detach
 
-        start_detached(path, as_json=output == "json")
+        start_detached(path, as_json=output == "json", reads_stdin="-" in files)
         return
     settings: dict[str, Any] = {
         "nodes": nodes,
@@ -325,7 +326,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if programs or programs_file is not None:
         settings["programs"] = load_image_rules(programs, programs_file, strict=bool(files))
     if files:
-        from kube.cli.up.application import read_manifests  # noqa: PLC0415  # lazy import: only --filename needs it
+        from kube.cli.up.sources import read_manifests  # noqa: PLC0415  # lazy import: only --filename needs it
 
         settings["manifests"] = read_manifests(files, recursive=recursive)
     elif recursive:

@@ -25,23 +25,23 @@ else:
     DETACHED_POPEN_OPTIONS: Final[dict[str, Any]] = {"start_new_session": True}
 
 
-def start_detached(path: Path | None, *, as_json: bool) -> None:
+def start_detached(path: Path | None, *, as_json: bool, reads_stdin: bool = False) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
     arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
-    cluster, facts = launch_detached_cluster([sys.executable, *arguments])
+    cluster, facts = launch_detached_cluster([sys.executable, *arguments], reads_stdin=reads_stdin)
     print_ready_message(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
     if not as_json:
         click.echo(f"Stop: kube down {cluster.name}")
         click.echo(f"Log:  {cluster.log}")
 
 
-def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
+def launch_detached_cluster(command: list[str], *, reads_stdin: bool = False) -> tuple[NamedCluster, Facts]:
     """Runs ``command`` in the background, and waits until its cluster appears in ``kube list``. Exits if the
     command fails. The command must call ``redirect_output_to_log``.
     """
     process = subprocess.Popen(  # noqa: S603  # runs this package's own module
         command,
-        stdin=subprocess.DEVNULL,
+        stdin=None if reads_stdin else subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         encoding="utf-8",

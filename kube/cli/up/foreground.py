@@ -3,12 +3,15 @@
 import asyncio
 import signal
 import sys
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.cluster.cluster import Cluster
 from kube.cluster.shutdown import join_names
+
+if TYPE_CHECKING:
+    from kube.sdk.client import Client
 
 UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
 """As ``shutdown_grace_period``, this leaves only the pods' own grace periods."""
@@ -18,6 +21,12 @@ _REPORT_SECONDS: Final = 5.0
 
 class ForegroundCluster(Cluster):
     _skips_immutable_changes = True  # kubectl needs a running cluster to delete the old object
+
+    def _create_manifest_client(self) -> "Client":
+        from kube.cli.up.apply import LenientApplyClient  # noqa: PLC0415  # lazy import: only --filename needs it
+
+        client = self.client
+        return LenientApplyClient(client.transport, resources=lambda: client.resources)
 
     async def stop(self) -> None:
         async with TaskOwner("progress of the shutdown") as tasks:

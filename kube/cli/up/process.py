@@ -8,6 +8,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -58,10 +59,14 @@ async def run_cluster_until_stopped(
         written = running.kubeconfig(cluster.context)
         await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
         facts = _build_cluster_info(running, settings, cluster, path)
+        beside = [partial(_renew_kubeconfig, running, written, Path(facts["kubeconfig"]))]
         if "manifests" in settings:
-            from kube.cli.up.application import describe_application  # noqa: PLC0415  # lazy import: only --filename needs it
+            from kube.cli.up import application, problems  # noqa: PLC0415  # lazy import: only --filename needs them
 
-            facts |= await describe_application(running, settings["manifests"])
+            facts |= await application.describe_application(running, settings["manifests"])
+            reporter = problems.StartProblems(running.client, settings["manifests"])
+            await reporter.report_first()
+            beside.append(partial(reporter.report_until_ready))
         if dashboard:
             page = await _start_dashboard(running)
             facts["dashboard"] = page.link
@@ -69,20 +74,19 @@ async def run_cluster_until_stopped(
         gc.freeze()
         gc.set_threshold(*GC_THRESHOLDS)
         gc.enable()
-        beside = [_renew_kubeconfig(running, written, Path(facts["kubeconfig"]))]
         if _is_terminal_foreground_process() and not as_json and not running.config.print_logs:
             from kube.cli.up.live import show_status_line  # noqa: PLC0415  # lazy import: only terminals need rich
 
-            beside.append(show_status_line(running))
+            beside.append(partial(show_status_line, running))
         published = dict(facts)
         if sys.platform != "win32" and page is None and cluster.is_name_reserved:
             wanted, published[SIGNAL_KEY] = asyncio.Event(), int(signal.SIGUSR1)
             asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, wanted.set)
-            beside.append(_serve_dashboard_on_request(running, wanted, cluster, published))
+            beside.append(partial(_serve_dashboard_on_request, running, wanted, cluster, published))
         listing.enter_context(cluster.publish_in_cluster_list(published))
         with _ignore_full_disk():
             print_ready_message(facts, path, as_json=as_json)
-        await run_until_stopped(stopped, running.wait(), *beside)
+        await run_until_stopped(stopped, running.wait(), *[start() for start in beside])
     except StoreError as error:
         raise CommandError(str(error)) from None
     finally:
@@ -115,7 +119,9 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None
     except ApiError as error:
-        raise CommandError(error.message) from None
+        from kube.cluster.manifest_changes import describe_rejection  # noqa: PLC0415  # lazy import: only --filename needs it
+
+        raise CommandError(describe_rejection(error)) from None
     except (
         StoreError,
         EtcdURLError,

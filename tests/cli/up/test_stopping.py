@@ -5,14 +5,13 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from contextlib import ExitStack, suppress
 
 import psutil
 import pytest
 
 from tests.cri.programs.workloads import build_pod
-from tests.e2e.harness import READY, kube, said
+from tests.e2e.harness import READY, kube, said, wait_until
 from tests.platforms import needs
 from tests.platforms.home import home_variables
 
@@ -25,13 +24,6 @@ python -c 'import subprocess as s; print(s.Popen(["sleep", "600"], start_new_ses
 touch $HOSTNAME.began
 while :; do sleep 0.1; done
 """
-
-
-def wait_until(holds):
-    deadline = time.monotonic() + READY
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def have_all(folder, suffix):

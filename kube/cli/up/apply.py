@@ -1,0 +1,26 @@
+"""A client whose ``apply`` takes what ``kubectl apply`` takes."""
+
+from typing import Any, Final
+
+from kube.apimachinery.errors import ApiError
+from kube.sdk.client import Client
+
+_FALLBACK_MANAGER: Final = "kube-up"
+
+
+class LenientApplyClient(Client):
+    """Server-side apply rejects a list that repeats a key, such as the name of an environment variable. Such an
+    object is created or replaced instead, and so are its later versions: an apply would not remove its old fields.
+    """
+
+    async def _patch_target(self, kind: Any, patch: Any, **options: Any) -> Any:
+        where = {"namespace": options["namespace"]}
+        live: Any = await self.get(patch, missing_ok=True, **where)
+        if live is None or all(each.manager != _FALLBACK_MANAGER for each in live.metadata.managed_fields):
+            try:
+                return await super()._patch_target(kind, patch, **options)
+            except ApiError as error:
+                if error.code != 500 or error.reason:  # only a patch that can't be merged has no reason
+                    raise
+        write = self.create if live is None else self.update
+        return await write(patch, dry_run=options["dry_run"], field_manager=_FALLBACK_MANAGER, **where)
