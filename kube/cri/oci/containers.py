@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.cri.images.image_root import ImageRootfsProvider
+from kube.cri.images.image_root import ImageConfig, ImageRootfsProvider
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -31,6 +31,7 @@ from kube.cri.oci.engine import OciRuntimeCli
 from kube.cri.oci.exec_sync import exec_sync
 from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
 from kube.cri.oci.rootfs import (
+    HOST,
     copy_image_declared_volumes,
     create_missing_mount_sources,
     mount_image_volumes,
@@ -177,6 +178,11 @@ class ContainerManager:
                     assert isinstance(self._images, host_images.HostImageService)
                     config = self._images.apply_rule(config)
                     await host_images.mount_host_rootfs(self._machine, folder, config, image.config)
+                elif users is None and HOST in image.layers:
+                    # The rule, and not the pod, has chosen the directory and the paths in these variables.
+                    env = tuple(f"{name}={value}" for name, value in config.envs)
+                    program = ImageConfig(env=env, working_dir=config.working_dir)
+                    await host_images.mount_host_rootfs(self._machine, folder, config, program)
                 elif users is None:
                     await mount_rootfs(self._machine, folder, image.layers)
                 else:

@@ -113,7 +113,7 @@ async def mount_host_rootfs(
     variables = dict(entry.split("=", 1) for entry in image.env)
     names = ("PATH", "PYTHONPATH", "PYTHONUSERBASE", IMPORT_PATH_VARIABLE)
     places = (variables.get(name, "").split(os.pathsep) for name in names)
-    python = Path(variables["PATH"].partition(os.pathsep)[0], "python3")
+    python = Path(variables.get("PATH", os.defpath).partition(os.pathsep)[0], "python3")
     code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
     mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block
     plan: host_root.MountPlan = {

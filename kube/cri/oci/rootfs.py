@@ -4,6 +4,7 @@ Image volumes are mounted the same way, without the writable directory. Volumes 
 ``VOLUME`` are copies of its directories.
 """
 
+import os
 import posixpath
 import sys
 from collections.abc import Iterable, Sequence
@@ -13,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.cri.host.paths import explain_missing_host_path
 from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
@@ -38,62 +40,15 @@ It adds an empty layer named ``none``, because a read-only overlay needs at leas
 
 
 HOST: Final = Path("/")
-_MOUNT_HOST_ROOT: Final = """
-mount -t tmpfs written .
-mkdir -m 755 upper
-mkdir work
-mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work ../rootfs
-umount -l "$PWD"  # the overlay keeps it
-"""
-# ``mount --rbind`` also copies the mounts of other containers (``$others``). The script unmounts these
-# copies, or each new container would double the number of mounts.
-_MOUNT_HOST_ROOT_ROOTLESS: Final = """
-mount -t tmpfs written .
-mount -t tmpfs -o mode=755 root ../rootfs
-mount --make-private ../rootfs
-for each in /*; do
-    name=${each#/}
-    if [ -L "$each" ]; then
-        ln -s "$(readlink "$each")" "../rootfs/$name"
-    elif [ -d "$each" ]; then
-        mkdir -p "../rootfs/$name" "$name/upper" "$name/work"
-        case $name in
-            dev | proc | run | sys) ;;
-            *)
-                options=lowerdir=$each,upperdir=$name/upper,workdir=$name/work,userxattr
-                mount -t overlay overlay -o "$options" "../rootfs/$name" 2>/dev/null || {
-                    mount --rbind "$each" "../rootfs/$name"
-                    mount --make-rprivate "../rootfs/$name"
-                }
-                ;;
-        esac
-    fi
-done
-others=../rootfs${PWD%/*/*}
-umount -l "$others"/*/rootfs "$others"/*/upper 2>/dev/null || true
-umount -l "$PWD"
-"""
-"""A script that builds a container's root file system from the host's files, with one overlay per top-level
-directory.
-
-Warning: writes to a directory with nested mounts change the host's files. A user namespace can't overlay such
-a directory, so the script bind-mounts it.
-"""
+"""The layer that stands for the host's files, which ``host_images.mount_host_rootfs`` mounts."""
 
 
 async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Sequence[Path]) -> None:
     """Mounts the root file system at the bundle's ``rootfs`` directory. ``layers`` are ordered from top to
     bottom.
-
-    The special layer ``HOST`` gives the container the host's files. The container's writes then go to memory,
-    because overlayfs does not allow the upper directory to be inside a lower layer.
     """
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()
-    if HOST in layers:
-        script = _MOUNT_HOST_ROOT if machine.is_root else _MOUNT_HOST_ROOT_ROOTLESS
-        await machine.run("sh", "-ec", script, cwd=bundle / "upper")
-        return
     (bundle / "upper").chmod(0o755)  # sets the mode of the container's root directory
     lower = _symlink_layers(bundle / "l", layers)
     options = f"lowerdir={lower},upperdir=upper,workdir=work{overlay_options_suffix(machine)}"
@@ -158,10 +113,11 @@ async def mount_image_volumes(
 
 async def create_missing_mount_sources(machine: NodeLinuxNamespaces, mounts: Iterable[Mount]) -> None:
     """Creates missing mount sources as directories on the node, as containerd does. Raises RuntimeServiceError."""
-    paths = [mount.host_path for mount in mounts if _may_be_missing_on_node(machine, mount.host_path)]
-    if paths:
-        script = 'for path; do [ -e "$path" ] || mkdir -p -m 755 "$path"; done'
-        await machine.run("sh", "-ec", script, "sh", *paths)
+    for path in [mount.host_path for mount in mounts if _may_be_missing_on_node(machine, mount.host_path)]:
+        try:
+            await machine.run("sh", "-ec", '[ -e "$0" ] || mkdir -p -m 755 "$0"', path)
+        except RuntimeServiceError as error:
+            raise RuntimeServiceError(explain_missing_host_path(path, error)) from None
 
 
 def _may_be_missing_on_node(machine: NodeLinuxNamespaces, path: str) -> bool:
@@ -169,7 +125,7 @@ def _may_be_missing_on_node(machine: NodeLinuxNamespaces, path: str) -> bool:
     looked up there instead of on the host.
     """
     place = Path(path).resolve()
-    return not (machine.to_host_path(place) if place.is_relative_to("/run") else place).exists()
+    return not os.path.exists(machine.to_host_path(place) if place.is_relative_to("/run") else place)  # noqa: PTH110  # it never raises
 
 
 def _symlink_layers(folder: Path, layers: Sequence[Path]) -> str:

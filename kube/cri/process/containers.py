@@ -1,36 +1,31 @@
 """Containers that run programs of the host instead of an image. The cluster's configuration says which
 program runs for which image.
 
-Volumes are not mounted at the paths that the pod requests, because a pod could then replace a host program by
-mounting a volume over it. Paths in the pod's arguments are rewritten to the volumes' actual locations (see
-``kube.cri.programs``).
+A volume is not mounted where it would replace a program or library of the host. Its path in the pod's arguments
+and variables is then rewritten to its actual location.
 """
 
 import os
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images
 from kube.cri.oci.containers import ContainerManager
-from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
 from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment
 from kube.cri.programs.file_names import is_renamed_file_mount
-from kube.cri.programs.launcher import ACCOUNT_PATH
+from kube.cri.programs.mount_paths import select_hiding_paths
 from kube.cri.programs.references import HOST
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
-
-_SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The mounts that the kubelet itself adds. Only these keep their paths in the container."""
 
 
 class HostProgramContainerManager(ContainerManager):
@@ -56,7 +51,6 @@ class HostProgramContainerManager(ContainerManager):
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
         possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
-        possible = replace(possible, mounts=(*_host_disk_mounts(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
         if not rule.is_process:
             self._wanted[container_id] = config, rule
@@ -111,12 +105,6 @@ class HostProgramContainerManager(ContainerManager):
         return super().build_exec_spec(container_id, command, terminal=terminal)
 
 
-def _host_disk_mounts() -> Iterator[Mount]:
-    """Yields read-only mounts for the host's non-root file systems."""
-    for path in find_disk_mount_points(Path("/proc/self/mountinfo").read_text()):
-        yield Mount(path, path, readonly=True, recursive_read_only=True)
-
-
 def build_program_config(
     config: ContainerConfig,
     rule: ImageRule,
@@ -128,32 +116,26 @@ def build_program_config(
 
     ``files`` lists the mounts that are single files. Each keeps its file name.
     """
-    # Move the pod's volumes to other paths, so that they can't cover up a program from the host.
-    folders = {
-        mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"
-        if mount in files
-        else mount.host_path
-        for number, mount in enumerate(config.mounts)
-        if mount.container_path not in _SYSTEM_FILES
-    }
+    folders = {mount.container_path: mount.container_path for mount in config.mounts}
+    hiding = select_hiding_paths(rule, folders, environment)
+    for number, mount in enumerate(config.mounts):
+        if mount.container_path in hiding:
+            file = f"/run/files/{number}/{Path(mount.container_path).name}"
+            folders[mount.container_path] = file if mount in files else mount.host_path
     rewriter = PortAndPathRewriter((), int, folders)
     own = rewriter.rewrite_environment({name: value for name, value in config.envs if is_safe_env_var(name)})
     arguments = rewriter.rewrite_arguments((*config.command[1:], *config.args))
     entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
     if rule.app:
         arguments = list(config.args)
-        paths = (each.container_path for each in config.mounts)
-        of_rule |= build_mounts_variable(Mount(path, folders.get(path, path)) for path in paths)
+        of_rule |= build_mounts_variable(Mount(*paths) for paths in folders.items())
     return replace(
         config,
         command=(*entry_point, *arguments) if rule.is_process else SCRIPT,
         args=(),
         working_dir=rule.directory or folder,
         envs=tuple({**build_base_environment(rule, environment), **own, **of_rule}.items()),
-        mounts=tuple(
-            replace(mount, container_path=folders.get(mount.container_path, mount.container_path))
-            for mount in config.mounts
-        ),
+        mounts=tuple(replace(mount, container_path=folders[mount.container_path]) for mount in config.mounts),
         stdin=config.stdin if rule.is_process else True,
         tty=config.tty and rule.is_process,
     )

@@ -1,8 +1,10 @@
 """Records the Event that names what a pod with programs asks for and does not get."""
 
+import os
 from collections.abc import Iterable
 
 from kube.api.types.core_v1 import ConfigMap, Container, Pod, Secret
+from kube.cri.programs.mount_paths import select_hiding_paths
 from kube.cri.programs.rewriting import is_safe_env_var
 from kube.cri.programs.rules import ProgramKind
 from kube.cri.programs.runner import HostProgramRunner
@@ -56,6 +58,13 @@ class UnsupportedFieldReporter:
                 found.append(
                     f"in {container.name}, {', '.join(dropped)} can be set only by the image rule's environment, "
                     "to protect the host"
+                )
+            if self._has_containers and is_restricted:
+                paths = [each.mount_path for each in container.volume_mounts]
+                found += (
+                    f"in {container.name}, a volume at {path} would hide programs of the host, so only "
+                    "variables and arguments lead to it: make the rule a host image to mount it there"
+                    for path in select_hiding_paths(rule, paths, os.environ)
                 )
             if self._has_containers:
                 list_gaps = (

@@ -19,10 +19,10 @@ def build_pod(name="web", *, spec=None, **container):
     }
 
 
-def build_deployment(replicas, **container):
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": build_pod(**container)["spec"]}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "web"}}, "template": template}
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
+def build_deployment(replicas, *, name="web", **container):
+    template = {"metadata": {"labels": {"app": name}}, "spec": build_pod(**container)["spec"]}
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
 
 
 def build_service(name="web", **spec):
@@ -41,6 +41,17 @@ async def wait_for_reason(client, reason, pod="web") -> str:
 
     found = await client.wait_for("pod", pod, has_reason)
     return str(found.status.container_statuses[0].state.waiting.message)
+
+
+async def wait_for_message(client, pod, text):
+    """Waits until one of the pod's Events contains the text."""
+    async with (
+        asyncio.timeout(300),
+        client.watch("events", field_selector=f"involvedObject.name={pod}") as watch,
+    ):
+        async for event in watch:
+            if text in event.object.message:
+                return
 
 
 async def idle(_: PodProgram) -> None:

@@ -7,6 +7,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import HostPathVolumeSource, Volume
+from kube.cri.host.paths import explain_missing_host_path
+from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
 
@@ -54,7 +56,10 @@ async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
     # Run the commands inside the node, because directories such as /run differ from the host's.
     if type_:
         if type_ in _CREATE_SCRIPT_BY_TYPE:
-            await run("sh", "-ec", _CREATE_SCRIPT_BY_TYPE[type_], "sh", path)
+            try:
+                await run("sh", "-ec", _CREATE_SCRIPT_BY_TYPE[type_], "sh", path)
+            except RuntimeServiceError as error:
+                raise RuntimeServiceError(explain_missing_host_path(path, error)) from None
         wanted = type_.removesuffix("OrCreate")
         found = (await run("sh", "-c", _DETECT_FILE_TYPE_SCRIPT, "sh", path)).decode().strip()
         if found != wanted:
