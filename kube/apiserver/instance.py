@@ -565,6 +565,8 @@ class ApiServerInstance:
     def _create_system_object_reconciler(self) -> SystemObjectReconciler:
         options, listens = self.options, self.options.listen
         address = ApiServerAddress(port=self.port, ip=advertised_address(options.host)) if listens else None
+        if listens and options.has_local_pods and options.host in ("127.0.0.1", "localhost"):
+            address = ApiServerAddress(port=self.port, ip="127.0.0.1")
         if options.entrance is not None:
             address = ApiServerAddress(port=options.entrance.port, ip=options.entrance.ip)
         if self._session is not None:

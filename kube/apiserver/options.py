@@ -27,6 +27,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     host: str = "127.0.0.1"
     port: int = 0
     """0 picks a free port."""
+    has_local_pods: bool = False
+    """Whether pods share this host's network, so that the `kubernetes` Service may point to 127.0.0.1."""
     entrance: NetworkListener | None = None
     """An optional listener in a separate network, such as that of the nodes. If it is set, the `kubernetes`
     Service points to it instead of to ``host`` and ``port``.

@@ -41,7 +41,7 @@ from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
-from kube.cluster.config import ClusterConfig
+from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
@@ -214,6 +214,7 @@ class ClusterApiServer:
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
             listen=config.listen is not None or config.name is not None or config.has_pods_that_need_https,
+            has_local_pods=bool(config.image_rules) and config.runtimes() == {RUNTIMES[0]},
             host=host,
             port=port,
             tokens=dict(config.tokens),

@@ -188,9 +188,13 @@ class DefaultObjectBootstrapper:
         ApiError.
         """
         slices = kubernetes.build_endpoint_slices(addresses)
-        await self._ensure_objects(
-            [kubernetes.build_endpoints(addresses), *slices], kubernetes.merge_endpoints
-        )
+        wanted = [kubernetes.build_endpoints(addresses), *slices]
+        if any(each.ip == "127.0.0.1" for each in addresses):
+            # Validation refuses a loopback address, and must go on doing so for everyone else.
+            for obj in wanted:
+                await self._replace_without_validation(obj, kubernetes.merge_endpoints)
+        else:
+            await self._ensure_objects(wanted, kubernetes.merge_endpoints)
         if not tidy:
             return
         labels = ",".join(f"{name}={value}" for name, value in slices[0].metadata.labels.items())
@@ -235,6 +239,14 @@ class DefaultObjectBootstrapper:
         found = [(obj, await self._get_existing_object(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
         await _await_all_writes(self._ensure_object(obj, old, merge) for obj, old in due)
+
+    async def _replace_without_validation(self, wanted: Any, merge: Merge) -> None:
+        existing = await self._get_existing_object(wanted)
+        if existing is not None:
+            if merge(existing, wanted) is None:
+                return
+            await self._delete_object_if_exists(existing)
+        await self._ensure_object(wanted, None, merge, self._add)
 
     async def _list_existing_objects(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
         """Lists the existing objects of the wanted kinds, keyed by kind, namespace and name."""
