@@ -1,19 +1,95 @@
 # Stands in for the entry point of the image postgres. Arguments go to the server.
+# It takes PGDATA, POSTGRES_HOST_AUTH_METHOD, and POSTGRES_USER, _PASSWORD, _DB and _INITDB_ARGS, these four also with
+# _FILE. Volumes may be at /var/lib/postgresql, /var/lib/postgresql/data and /docker-entrypoint-initdb.d.
 set -eu
-# Postgres refuses to run as root. Outside of a container, only root can reach the volume, so it just gets another ID.
+
+# Prints the directory for the data, and then the init scripts. The default nodes list their volumes in a variable.
+find_files() {
+    python3 -I - <<'END'
+import json, os
+from pathlib import Path
+
+data = Path(os.environ.get("PGDATA") or "/var/lib/postgresql/data")
+init = Path("/docker-entrypoint-initdb.d")
+if "KUBE_PROGRAM_MOUNTS" in os.environ:
+    mounts = {Path(path): Path(real) for path, real in json.loads(os.environ["KUBE_PROGRAM_MOUNTS"]).items()}
+else:
+    kept = [data] if "PGDATA" in os.environ else filter(os.path.ismount, (data, data.parent))
+    mounts = {path: path for path in (init, *kept)}
+# Without a volume, the path may be that of this machine's own database.
+found = Path.home() / "postgres"
+scripts = {}
+for path, real in sorted(mounts.items()):
+    if data.is_relative_to(real):
+        found = data
+    elif data.is_relative_to(path):
+        found = real / data.relative_to(path)
+    if path == init:
+        scripts.update((each.name, each) for each in real.glob("[!.]*"))
+    elif path.parent == init:
+        scripts[path.name] = real
+print(found, *(scripts[name] for name in sorted(scripts)), sep="\n")
+END
+}
+
+run_sql() {
+    psql --no-psqlrc --set ON_ERROR_STOP=1 --username "$POSTGRES_USER" --dbname "$POSTGRES_DB" "$@"
+}
+
+# The subshell keeps the temporary server's variables from the real one.
+create_database() (
+    method=${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256}
+    [ "$method" = trust ] || : "${POSTGRES_PASSWORD:?set it, or POSTGRES_HOST_AUTH_METHOD=trust}"
+    export PGDATA="$1" PGHOST="$(mktemp -d)"
+    trap 'rm -r "$PGHOST"' EXIT
+    printf '%s\n' "${POSTGRES_PASSWORD:-unused}" >"$PGHOST/password"
+    eval 'initdb --username "$POSTGRES_USER" --pwfile "$PGHOST/password" --encoding UTF8' \
+        '--auth-local trust --auth-host "$method"' "${POSTGRES_INITDB_ARGS:-}"
+    echo "host all all all $method" >>"$PGDATA/pg_hba.conf"
+    pg_ctl start --options "-h '' -k '$PGHOST'"
+    [ "$POSTGRES_DB" = postgres ] || createdb --username "$POSTGRES_USER" -- "$POSTGRES_DB"
+    printf '%s\n' "$FOUND_FILES" | tail -n +2 | while read -r script; do
+        case $script in
+            *.sql) run_sql --file "$script" ;;
+            *.sql.gz) gzip --test <"$script"; gzip --decompress <"$script" | run_sql ;;
+            *.sh) bash -e "$script" ;;
+            *) echo "$script is skipped, because it does not end in .sql, .sql.gz or .sh" ;;
+        esac </dev/null
+    done
+    pg_ctl stop
+)
+
+for name in POSTGRES_USER POSTGRES_PASSWORD POSTGRES_DB POSTGRES_INITDB_ARGS; do
+    if file=$(printenv "${name}_FILE"); then
+        value=$(cat "$file")
+        export "$name=$value"
+        unset "${name}_FILE"
+    fi
+done
+: "${POSTGRES_USER:=postgres}" "${POSTGRES_DB:=$POSTGRES_USER}"
+FOUND_FILES=${FOUND_FILES:-$(find_files)}
+PGDATA=$(printf '%s\n' "$FOUND_FILES" | head -n 1)
+export POSTGRES_USER POSTGRES_DB FOUND_FILES PGDATA
+
+# Postgres refuses to run as root. If only root can reach the volume, it just gets another ID.
 if [ "$(id -u)" = 0 ]; then
     as_user="setpriv --reuid 65534 --regid 65534 --clear-groups"
-    $as_user test -w "$HOME" || as_user="unshare --map-user 65534"
+    $as_user sh -c 'test -w "$HOME" && mkdir -p "$PGDATA" && test -w "$PGDATA"' 2>/dev/null ||
+        as_user="unshare --map-user 65534"
     exec $as_user sh "$0" "$@"
 fi
 for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done
+# A subdirectory belongs to this user, and can be renamed once it is complete. Neither holds for a mount point.
+[ -e "$PGDATA/PG_VERSION" ] || PGDATA=$PGDATA/pgdata
 if [ ! -d "$PGDATA" ]; then
     rm -rf "$PGDATA.new"
-    echo "$POSTGRES_PASSWORD" >"$HOME/password"
-    initdb --username "${POSTGRES_USER:-postgres}" --pwfile "$HOME/password" --auth scram-sha-256 --encoding UTF8 "$PGDATA.new"
-    echo "host all all all scram-sha-256" >>"$PGDATA.new/pg_hba.conf"
-    [ "${POSTGRES_DB:-postgres}" = postgres ] ||
-        echo "CREATE DATABASE \"$POSTGRES_DB\"" | postgres --single -D "$PGDATA.new" postgres
+    create_database "$PGDATA.new"
     mv "$PGDATA.new" "$PGDATA"
 fi
+chmod 0700 "$PGDATA"  # an fsGroup adds permissions that Postgres refuses
+# A pod's args may begin with the name of the program.
+for argument; do
+    shift
+    [ "$argument" = postgres ] || set -- "$@" "$argument"
+done
 exec postgres -c unix_socket_directories= "$@"
