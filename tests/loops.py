@@ -18,5 +18,6 @@ def _runs_twice(item):
     if "real_node" in item.fixturenames or item.get_closest_marker("kube_simulation"):
         return False
     return not item.get_closest_marker("long") or (
-        item.path.parent.name == "programs" and item.path.stem != "test_reference"
+        item.path.parent.name == "programs"
+        and item.path.stem not in ("test_hook", "test_libraries", "test_reference")
     )

@@ -14,7 +14,7 @@ from kube.base.logging import USER, get_logger
 from kube.base.terminal import BackgroundStderr
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
-from kube.cluster.config import ClusterConfig
+from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.names import EMBEDDED_KEY, ClusterNameError, Facts, reserve_cluster_name
 from kube.dashboard.interface import RunningCluster
 from kube.etcd.client.config import Etcd3Config
@@ -54,6 +54,11 @@ def describe_cluster(cluster: _Cluster, name: str, kubeconfig_path: Path) -> Fac
     }
     if config.host_images or any(rule.host_image for rule in config.image_rules):
         facts["hasHostImages"] = True
+    if config.image_rules and RUNTIMES[0] in config.runtimes():
+        from kube.cri.programs.hook_setup import describe_unadapted_rules  # noqa: PLC0415  # lazy import: most clusters run no programs
+
+        if message := describe_unadapted_rules(config.image_rules):
+            facts["notAdapted"] = message
     if cluster.published:
         facts["published"] = cluster.published
     return facts

@@ -70,7 +70,7 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     could not be read (see ``notes``).
     """
     notes: tuple[str, ...] = ()
-    """Messages about objects that could not be read, and about what was rewritten for processes."""
+    """Messages about objects that could not be read, and about what was and was not adapted for processes."""
     simulated: bool = False
     """Whether a container has started on a simulated node without a program, so that it runs nothing."""
     commands_not_run: tuple[str, ...] = ()
@@ -260,9 +260,10 @@ def _has_started_without_program(pod: Pod, programs: Sequence[str]) -> bool:
 
 def _describe_rewriting(evidence: PodEvidence, findings: Sequence[Finding]) -> Iterator[str]:
     for container in all_containers(evidence.pod.spec):
-        event = evidence.find_last_event("Rewritten", container=container.name)
-        if event and not any(each.text.endswith(event.message) for each in findings):
-            yield f"Container {container.name}: {event.message}"
+        for reason in ("Rewritten", "NotAdapted"):
+            event = evidence.find_last_event(reason, container=container.name)
+            if event and not any(each.text.endswith(event.message) for each in findings):
+                yield f"Container {container.name}: {event.message}"
 
 
 def _list_containers_by_id(pod: Pod, prefix: str) -> tuple[str, ...]:

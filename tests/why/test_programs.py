@@ -113,3 +113,12 @@ def test_a_service_is_checked_against_the_live_pods_of_its_namespace(spec, targe
     ]
     findings = explain_service(service, select_pods(service, pods), service.spec.ports)
     assert [each.reason for each in findings] == expected
+
+
+@pytest.mark.long
+async def test_a_ready_program_without_the_hook_is_named_at_the_start_and_in_the_answer(caplog):
+    command = [sys.executable, "-I", "-c", "import time; time.sleep(600)"]
+    async with Cluster(programs={"web": command}, manifests=manifest()) as cluster:
+        assert caplog.text.count("of web are not adapted") == 1
+        await cluster.client.wait_for("pod/web")
+        await wait_for_explanation(cluster, "are not adapted", "--runtime process")

@@ -113,6 +113,12 @@ class ServiceRoutes:
             return Route(error=f"the Service {'/'.join(key)} has no TCP port {port}, only {ports}")
         return Route(tuple((ip, port) for ip in ips))
 
+    def find_ips(self, name: str) -> list[str]:
+        """Returns the addresses of both IP families. ``resolve`` returns only those of the first."""
+        answers = filter(None, (self._zone.answer(name, kind) for kind in ("A", "AAAA")))
+        found = (str(record.data[0]) for answer in answers for record in answer.records)
+        return [each for each in found if parse_ip(each) is not None]  # the others are CNAME records
+
     def resolve(self, name: str) -> list[str]:
         if name == NODES or parse_ip(name) is not None:
             return [name]

@@ -17,6 +17,11 @@ host_image_option: Final = click.option(
     metavar="IMAGE[=COMMAND]",
     help="A shorthand for --program 'IMAGE=host-image COMMAND'. In a cluster with real nodes, it applies only to those.",
 )
+require_programs_option: Final = click.option(
+    "--require-programs",
+    is_flag=True,
+    help="Let a pod fail with ErrImagePull if its image has no rule, instead of simulating it.",
+)
 
 
 def add_image_rule_options(function: C) -> C:

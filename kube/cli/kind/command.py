@@ -1,11 +1,17 @@
 """``kube kind``: writes a directory with a ``kind`` replacement, to be put on the PATH."""
 
 import json
+from pathlib import Path
 
 import click
 
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
-from kube.cli.flags.programs import host_image_option
+from kube.cli.flags.programs import (
+    add_image_rule_options,
+    host_image_option,
+    load_image_rules,
+    require_programs_option,
+)
 from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
 
 
@@ -15,7 +21,7 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
     type=click.Choice(("oci", "process", "simulated")),
     default="oci",
     show_default=True,
-    help="What runs the containers: oci pulls images, process runs only host images, and simulated runs nothing.",
+    help="What runs the containers: oci pulls images, process runs your programs in containers, and simulated runs them as plain processes.",
 )
 @kubernetes_version_option
 @click.option(
@@ -24,16 +30,22 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
     default="",
     help="Turn feature gates of the API server on or off, separated by commas. They override those of kind's file.",
 )
+@add_image_rule_options
+@require_programs_option
 @host_image_option
 @click.option(
     "--skip-docker-build",
     is_flag=True,
-    help="Also add a program docker that skips docker build for host images, and passes other commands to Docker.",
+    help="Also add a program docker that skips docker build for images with a rule, and passes other commands to Docker.",
 )
 def kind(
+    *,
     runtime: str,
     kubernetes_version: str | None,
     feature_gates: str,
+    programs: tuple[str, ...],
+    programs_file: Path | None,
+    require_programs: bool,
     host_images: tuple[str, ...],
     skip_docker_build: bool,
 ) -> None:
@@ -41,30 +53,49 @@ def kind(
 
     Use it as: PATH=$(kube kind):$PATH
     """
-    if host_images:
-        from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: only this flag needs it
-
-        if runtime == "simulated":
-            raise click.UsageError("--host-image needs the runtime process or oci")
-        try:
-            parse_host_images(host_images)
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
-    elif skip_docker_build:
-        raise click.UsageError("--skip-docker-build is for host images: name them with --host-image")
+    images = []
+    if programs or programs_file or host_images:
+        images = _list_images_with_rules(runtime, programs, programs_file, host_images)
+    if skip_docker_build and not images:
+        raise click.UsageError(
+            "--skip-docker-build is for host images: name them with --host-image or --programs"
+        )
+    if require_programs and not (images and runtime == "simulated"):
+        raise click.UsageError("--require-programs needs --runtime simulated, and --programs or --host-image")
     gates = _parse_feature_gates(feature_gates, kubernetes_version) if feature_gates else {}
     chosen = json.dumps(
         {
             "runtime": runtime,
             "host_images": host_images,
+            "programs": programs,
+            "programs_file": None if programs_file is None else str(programs_file.absolute()),
+            "require_programs": require_programs,
             "kubernetes_version": kubernetes_version,
             "feature_gates": gates,
         }
     )
-    programs = {"kind": (*PYTHON, "kube.cli.kind.program", chosen)}
+    wrappers = {"kind": (*PYTHON, "kube.cli.kind.program", chosen)}
     if skip_docker_build:
-        programs["docker"] = (*PYTHON, "kube.cli.kind.docker", json.dumps(host_images))
-    click.echo(write_wrapper_scripts("kind", programs))
+        wrappers["docker"] = (*PYTHON, "kube.cli.kind.docker", json.dumps(images))
+    click.echo(write_wrapper_scripts("kind", wrappers))
+
+
+def _list_images_with_rules(
+    runtime: str, programs: tuple[str, ...], file: Path | None, host_images: tuple[str, ...]
+) -> list[str]:
+    """Also checks the rules, so that a mistake is reported before a suite starts."""
+    from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: only these flags need it
+
+    try:
+        rules = (*load_image_rules(programs, file), *parse_host_images(host_images))
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    if runtime == "oci" and (ignored := [each.image for each in rules if not each.host_image]):
+        raise click.UsageError(
+            f"the runtime oci would pull {', '.join(ignored)}, because it uses only the rules of host images: "
+            "add --runtime process or --runtime simulated"
+        )
+    return [each.image for each in rules if not each.is_host_or_python_reference]
 
 
 def _parse_feature_gates(text: str, version: str | None) -> dict[str, bool]:

@@ -1,6 +1,6 @@
 """The ``docker`` wrapper that ``kube kind --skip-docker-build`` installs.
 
-It skips ``docker build`` for the images named by ``--host-image``.
+It skips ``docker build`` for the images that have a rule.
 """
 
 import json
@@ -31,7 +31,7 @@ def parse_build_tags(arguments: Sequence[str]) -> list[str]:
 
 
 def main() -> None:
-    # The first argument holds the --host-image values as JSON.
+    # The first argument holds the rules' images as JSON.
     rules, arguments = parse_host_images(json.loads(sys.argv[1])), sys.argv[2:]
     tags = parse_build_tags(arguments)
     if tags and all(find_image_rule(rules, tag) for tag in tags):

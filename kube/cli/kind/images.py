@@ -23,7 +23,7 @@ def load_docker_image(facts: Facts, image: str) -> None:
         return
     remedy = f"let this machine stand in for it with: kube kind --host-image '{image}'"
     if facts["runtime"] == "simulated":
-        warn([f"{image} is not loaded, because simulated nodes run no images"])
+        warn([f"{image} is not loaded, because simulated nodes run no images. To run its code, {remedy}"])
         return
     if facts["runtime"] == "process":
         raise CommandError(f"the runtime process can't load {image}: choose the runtime oci, or {remedy}")

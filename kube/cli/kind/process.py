@@ -51,6 +51,7 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
     (user,) = config.users.values()  # kind gives the user the same name as the context
     contexts = {name: {"cluster": name, "user": name}}
     kubeconfig.write(path, kubeconfig.Kubeconfig(config.clusters, {name: user}, contexts, name))
+    images = [each.image for each in cluster.config.image_rules if not each.is_host_or_python_reference]
     facts = {
         "name": name,
         "server": cluster.url,
@@ -61,7 +62,7 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
         "published": cluster.published,
         "pid": os.getpid(),
         "nodeNames": list(cluster.nodes),
-        "hostImages": cluster.config.host_images,
+        "hostImages": [*cluster.config.host_images, *images],
         "imageDir": str(cluster.config.image_dir),
     }
     with named.publish_in_cluster_list(facts):

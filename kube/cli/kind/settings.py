@@ -1,5 +1,6 @@
 """Translates a kind file to arguments of ``Cluster``. Each setting is honoured, reported as harmless, or refused."""
 
+import pathlib
 import re
 import tomllib
 from collections import Counter
@@ -13,6 +14,7 @@ import msgspec
 from kube.apimachinery.config_files import FieldError, Path, build_error_at_field_path
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.cli.errors import warn
+from kube.cli.flags.programs import load_image_rules
 from kube.cli.kind import control_plane, nodes
 from kube.cli.kind.clusters import AUDIT_LOG, get_named_cluster
 from kube.cli.kind.config import UNSUPPORTED, KindConfig, read
@@ -20,6 +22,8 @@ from kube.cli.kind.fields import Fields, decode_value, flatten, format_value
 from kube.cli.kind.kubeadm import patch_node_config
 from kube.cluster.config import default_node_config
 from kube.cri.network.node_network import NODE_CIDRS
+from kube.cri.programs.hook_setup import describe_unadapted_rules
+from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.registries import RegistrySettings
 
 Network = IPv4Network | IPv6Network
@@ -35,6 +39,9 @@ class Options(msgspec.Struct, frozen=True, kw_only=True):
     runtime: str
     image: str = ""
     host_images: Sequence[str] = ()
+    programs: tuple[str, ...] = ()
+    programs_file: str | None = None
+    require_programs: bool = False
     kubernetes_version: str | None = None
     feature_gates: Mapping[str, bool] = {}
 
@@ -74,9 +81,17 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
     settings |= _build_node_settings(config, options, patched, settings)
     for fields in patched:
         fields.report_rest()
+    file = None if options.programs_file is None else pathlib.Path(options.programs_file)
+    rules = load_image_rules(options.programs, file)
+    if options.is_simulated and (
+        message := describe_unadapted_rules((*rules, *parse_host_images(options.host_images)))
+    ):
+        warn([message])
     return settings | {
         "runtime": options.runtime,
         "host_images": options.host_images,
+        "programs": rules,
+        "require_programs": options.require_programs,
         "registry_mirrors": _take_registry_mirrors(config, options),
     }
 

@@ -27,7 +27,12 @@ from kube.cli.flags.options import (
     output_option,
     runtime_option,
 )
-from kube.cli.flags.programs import add_image_rule_options, host_image_option, load_image_rules
+from kube.cli.flags.programs import (
+    add_image_rule_options,
+    host_image_option,
+    load_image_rules,
+    require_programs_option,
+)
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.switches import parse_bool_pairs
 from kube.cli.flags.text import HOST, split_comma_list
@@ -38,7 +43,7 @@ from kube.cluster.names import NamedCluster, reserve_cluster_name
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Running an application": ("--filename", "--recursive", "--program*", "--print-logs", "--host-image"),
+    "Running an application": ("--filename", "--recursive", "--program*", "--require-programs", "--print-logs", "--host-image"),
     "Nodes and pods": ("--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
@@ -163,6 +168,7 @@ GROUPS: Final = {
 )
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
+@require_programs_option
 @click.option(
     "--print-logs", is_flag=True, help="Print the logs of all programs and real containers to standard error."
 )
@@ -282,6 +288,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         "publish": publish,
         "load_balancers": load_balancers,
         "host_images": others.pop("host_images"),
+        "require_programs": others.pop("require_programs"),
         "print_logs": others.pop("print_logs"),
         "image_dir": image_directory(),
         "kubernetes_version": others.pop("kubernetes_version"),

@@ -1,4 +1,4 @@
-"""The channel over which a process of ``kube program`` asks a simulated node for its ports and addresses.
+"""The channel over which ``kube program`` and the hook ask a simulated node for ports and addresses.
 
 Each connection carries one line of JSON in each direction. A random token identifies the container, because every
 user of the machine can connect. The token ends with the container.

@@ -25,6 +25,13 @@ class Backend(NamedTuple):
     program: ContainerProcessOrTask | None
 
 
+class HostRecord(NamedTuple):
+    """A canonical name and its addresses. Without any, the host's resolver is asked for ``name``."""
+
+    name: str
+    ips: Sequence[str] = ()
+
+
 class PodNetwork:
     """Gives each port of a pod its own port on 127.0.0.1. Subclasses add Services."""
 
@@ -37,6 +44,8 @@ class PodNetwork:
         """Pods with ``hostNetwork`` share their node's IP."""
         self._fixed_ports: dict[int, ProgramPod] = {}
         """The pods whose programs listen on a port of their own choice."""
+        self._binders: dict[int, ContainerProcessOrTask] = {}
+        """For those ports, the program whose hook has last asked to bind each."""
 
     def add_pod(self, pod: ProgramPod) -> None:
         pod.added_at = asyncio.get_running_loop().time()
@@ -51,6 +60,7 @@ class PodNetwork:
                 del self._pods_by_ip[ip]
         for port in [port for port, owner in self._fixed_ports.items() if owner is pod]:
             del self._fixed_ports[port]
+            self._binders.pop(port, None)
         while pod.host_ports:
             self._ports.release(pod.host_ports.popitem()[1])
 
@@ -92,6 +102,32 @@ class PodNetwork:
             self._fixed_ports[port] = pod
         return self._fixed_ports.get(port) is pod
 
+    def choose_server_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:
+        """Returns the port of the host for a server that is about to bind ``port``. Raises OSError."""
+        if pod.is_removed or to_pod_port(pod, port) in pod.host_ports:
+            return self.allocate_port(pod, program, port)
+        if self._fixed_ports.get(port) is pod:
+            if port in self._binders and self._binders[port].is_alive:
+                return port
+            # Another process of the host may have taken the port since it was reserved.
+            del self._fixed_ports[port]
+            self._binders.pop(port, None)
+        if not self.reserve_fixed_port(pod, port):
+            return self.allocate_port(pod, program, port)
+        self._binders[port] = program
+        program.fixed_ports.add(port)
+        return port
+
+    def find_own_port(self, pod: ProgramPod, port: int) -> int:
+        """Returns the port of the host that a pod means by ``localhost:port``. Raises OSError."""
+        holder = self._fixed_ports.get(port)
+        if holder is pod and port not in pod.host_ports:
+            return port
+        # A probe that comes before the server's bind must not reach another replica.
+        if holder is not None and port in (*pod.declared_ports, *pod.target_ports):
+            return self._ensure_host_port(pod, port)
+        return pod.host_ports.get(port, port)
+
     def abandon_leaked_ports(self, pod: ProgramPod, exited: ContainerProcessOrTask) -> None:
         """A coroutine can exit with its server open. Its next start then gets another port."""
         others = {port for each in pod.programs.values() for port in each.requested_ports}
@@ -127,6 +163,27 @@ class PodNetwork:
     async def wait_for_any_name(self, pod: ProgramPod, names: Collection[str]) -> str:  # noqa: ARG002  # for subclasses
         """Returns one of the names as soon as cluster DNS knows it, which may be never."""
         return await asyncio.Future[str]()
+
+    async def look_up_host(self, pod: ProgramPod, host: str) -> HostRecord | None:  # noqa: ARG002  # for subclasses
+        """Resolves a name or an IP address as cluster DNS does. Returns None if it does not exist."""
+        return HostRecord(host)
+
+    def is_cluster_ip(self, host: str) -> bool:
+        return host in self._pods_by_ip
+
+    async def route_connection(self, pod: ProgramPod, target: str, port: int) -> Address | None:
+        """Returns a listener for a cluster IP or a qualified name, or None if it has no endpoints."""
+        return await self.resolve_address(pod, target, port)
+
+    def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:  # noqa: ARG002  # for subclasses
+        """If the address replaced a Service's name, and one of its pods holds the port, returns that name. The
+        caller routes the connection, so that it is balanced and faults apply.
+        """
+        return ""
+
+    def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:  # noqa: ARG002  # for subclasses
+        """Returns the name of a Service that has the port, if nothing listens at this local address."""
+        return ""
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:  # noqa: ARG002  # for subclasses
         """Describes what this network does not do for a pod. Raises ApiError."""

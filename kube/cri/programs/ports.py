@@ -55,15 +55,19 @@ class PortPool:
 
 def has_listener(port: int) -> bool:
     """Returns whether a server has the port, or this user may not use it. Closed connections don't count."""
+    return find_bind_error(port) is not None
+
+
+def find_bind_error(port: int) -> OSError | None:
     for host in (LOOPBACK, ""):
         with socket.socket() as probe:
             if os.name != "nt":  # there, the option would allow any bind
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind((host, port))
-            except OSError:
-                return True
-    return False
+            except OSError as error:
+                return error
+    return None
 
 
 def _is_unused(port: int) -> bool:

@@ -6,9 +6,9 @@ from contextlib import suppress
 from functools import partial
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
-from kube.cri.programs import bootstrap, entry_points
+from kube.cri.programs import bootstrap, entry_points, hook_setup
 from kube.cri.programs.context import MountedPaths
-from kube.cri.programs.peers import PeerDirectory, PeerRewriter
+from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
@@ -32,13 +32,16 @@ class ProcessSpec:
     ) -> None:
         self._rule = rule
         self._container = container
+        self._ports = ports
         self._host_port = host_port
         self._peer_directory = peers
-        self._peers = PeerRewriter(peers)
+        self._peers = PeerFinder(peers)
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
-        self._rewriter = PortAndPathRewriter(ports, host_port, folders)
+        self._rewriter = PortAndPathRewriter(ports, host_port, folders, self._peers)
         # Only an image's entry point has the paths of a container. A plain command has those of the host.
-        self._rule_rewriter = self._rewriter if rule.host_image else PortAndPathRewriter(ports, host_port, {})
+        self._rule_rewriter = PortAndPathRewriter(
+            ports, host_port, folders if rule.host_image else {}, self._peers
+        )
         self._rewritten: list[str] = []
         self.directory = rule.directory
         if rule.host_image and container.working_dir:
@@ -47,6 +50,11 @@ class ProcessSpec:
         self.environment = self._build_environment(node_variables)
         self.command = self._build_command()
         self.unknown_hosts = frozenset(self._peers.unknown)
+        self.is_hooked = False
+        """Whether the main process is known to load the hook. Python children of other programs load it too."""
+        if hook_setup.HOOK_VARIABLE in node_variables:
+            self.environment["PYTHONPATH"] = hook_setup.build_python_path(self.environment)
+            self.is_hooked = hook_setup.is_python_command(self.command)
 
     @property
     def asks_for_ports(self) -> bool:
@@ -61,14 +69,22 @@ class ProcessSpec:
         # An overridden variable must not take a port or open a listener, unless the rule refers to it.
         for name in (rule.environment.keys() - entry_points.list_references(rule)) | node_variables.keys():
             given.pop(name, None)
-        own = self._peers.rewrite_environment(self._rewriter.rewrite_environment(given))
+        own = self._rewriter.rewrite_environment(given)
         self._rewritten += sorted(name for name in given if own.get(name) != given[name])
         own |= node_variables
         self._references = own | self._link_referenced_hosts(own) | {"POD_HOST": LOOPBACK}
         of_rule = entry_points.build_rule_environment(
-            rule, self._container, self._references, self._host_port
+            rule, self._container, self._references, self._choose_variable_port
         )
         return entry_points.build_base_environment(rule, os.environ) | own | of_rule
+
+    def _choose_variable_port(self, port: int) -> int:
+        """A server's image also runs its clients. ``PGPORT: $(POD_PORT_5432)`` must not misdirect ``psql -h db``."""
+        if self._rule.host_image and self._container.command and port not in self._ports:
+            self._peers.find_in_arguments((*self._container.command, *self._container.args))
+            if self._peers.is_default_port(port):
+                return port
+        return self._host_port(port)
 
     def _link_referenced_hosts(self, variables: Mapping[str, str]) -> dict[str, str]:
         """A rule that uses ``$(DB_SERVICE_HOST)`` without the port's variable relies on the Service's own port."""
@@ -93,7 +109,7 @@ class ProcessSpec:
         else:
             own, given = self._adapt_rule_command(), [*container.command[1:], *container.args]
         # A coroutine function translates its arguments itself, with pod.path, pod.port and pod.address.
-        of_pod = given if rule.app and own else self._adapt_arguments(given)
+        of_pod = given if rule.app and own else self._rewriter.rewrite_arguments(given)
         if of_pod != given:
             self._rewritten.append("args")
         if not own and not of_pod:
@@ -105,15 +121,12 @@ class ProcessSpec:
     def _adapt_rule_command(self) -> list[str]:
         words = self._rule.argv
         expand = partial(entry_points.expand_references, variables=self._references, port=self._host_port)
-        arguments = self._peers.rewrite_arguments(self._rule_rewriter.rewrite_arguments(words[1:]))
+        arguments = self._rule_rewriter.rewrite_arguments(words[1:])
         return [*words[:1], *map(expand, arguments)]
-
-    def _adapt_arguments(self, words: Sequence[str]) -> list[str]:
-        return self._peers.rewrite_arguments(self._rewriter.rewrite_arguments(words))
 
     def build_exec_command(self, words: Sequence[str], host_port: Callable[[int], int]) -> list[str]:
         """Adapts the command of a probe or a hook. ``host_port`` must not move a port that is already in use."""
-        adapted = self._peers.rewrite_arguments(self._rewriter.with_port(host_port).rewrite_arguments(words))
+        adapted = self._rewriter.with_port(host_port).rewrite_arguments(words)
         return resolve_command((), adapted, self.environment, self.directory)
 
     def describe_rewriting(self) -> tuple[str, bool]:
@@ -121,7 +134,10 @@ class ProcessSpec:
         parts = []
         if self._rewritten:
             parts.append(f"Rewritten for this host: {', '.join(self._rewritten)}.")
-        if skipped := self._peers.skipped:
+        skipped = dict(sorted(self._peers.skipped.items()))
+        if self.is_hooked:  # it resolves the names that are left, but a rule's $(NAME) is no name
+            skipped = {name: why for name, why in skipped.items() if name.startswith("$(")}
+        if skipped:
             names = ", ".join(f"{name} ({why})" if why else name for name, why in skipped.items())
             parts.append(
                 f"Not rewritten, although they name a Service: {names}. If one is an address, set it in the "

@@ -5,6 +5,7 @@ import subprocess
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 from kube.base.concurrency.tasks import TaskOwner
@@ -12,13 +13,16 @@ from kube.base.process.child import Process, start_process
 from kube.base.process.exit_codes import TERMINATED_EXIT_CODE
 from kube.base.process.pids import kill_group
 from kube.cri.interface import RESTART_POLICY, PodSandboxConfig, RuntimeServiceError
-from kube.cri.programs import control, members
+from kube.cri.programs import control, hook_setup, members
 from kube.cri.programs.api_access import build_launcher_prefix
 from kube.cri.programs.directories import PodDirectories
+from kube.cri.programs.hook_session import NOT_ADAPTED, HookSession
 from kube.cri.programs.launcher import MARK_VARIABLE
 from kube.cri.programs.log import copy_to_log
 from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.pipes import OutputCopy
+from kube.cri.programs.ports import find_bind_error
 from kube.cri.programs.process_spec import ProcessSpec
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, ReadInput, WriteOutput
@@ -30,7 +34,8 @@ _SERVICE_CREATED: Final = "ServiceCreatedLater"
 
 
 class HostProcesses:
-    def __init__(self, network: PodNetwork, directories: PodDirectories) -> None:
+    def __init__(self, network: PodNetwork, directories: PodDirectories, output: ProgramOutput) -> None:
+        self._output = output
         self._network = network
         self._directories = directories
         self._tasks = TaskOwner("processes of pods")
@@ -49,7 +54,14 @@ class HostProcesses:
         ``program.resources``, even after a failure. Raises RuntimeServiceError or OSError.
         """
         variables = {**api_variables, **await self._build_node_variables(rule, sandbox, pod, program)}
+        hook = HookSession(self._network, pod, program, self._output)
+        if hook_setup.has_hook(rule):
+            key = await self._register(program, hook.methods)
+            variables |= hook_setup.build_hook_variable(key, hook.hostname, program.config.mounts)
         spec = await self._build_spec(rule, pod, program, variables)
+        if rule.python_hook and not spec.is_hooked:
+            message = hook_setup.describe_unadapted(Path(spec.command[0]).name)
+            pod.record_event(program.config.name, NOT_ADAPTED, message, False)
         self._reserve_fixed_ports(rule, pod, program, spec)
         message, is_warning = spec.describe_rewriting()
         if message:
@@ -61,9 +73,14 @@ class HostProcesses:
         program.resources.callback(_kill_container, program)
         if rule.host_image:
             program.execute = partial(self._execute, spec=spec, pod=pod, program=program)
-        return partial(self._monitor, process, spec, pod, program)
+        return partial(self._monitor, process, spec, hook, pod, program)
 
     # Preparation
+
+    async def _register(self, program: ContainerProcessOrTask, methods: control.Methods) -> str:
+        key = await self._control.register(methods)
+        program.resources.callback(self._control.unregister, key)
+        return key
 
     async def _build_node_variables(
         self, rule: ImageRule, sandbox: PodSandboxConfig, pod: ProgramPod, program: ContainerProcessOrTask
@@ -84,8 +101,7 @@ class HostProcesses:
             "address": partial(self._network.resolve_address, pod),
             "termination": program.wait_for_termination,
         }
-        key = await self._control.register(methods)
-        program.resources.callback(self._control.unregister, key)
+        key = await self._register(program, methods)
         variables = {control.CONTROL_VARIABLE: key, **control.build_mounts_variable(container.mounts)}
         if rule.host_image and "HOME" not in dict(container.envs):
             # In the user's home directory, clients would find the user's credentials instead of the pod's.
@@ -118,7 +134,7 @@ class HostProcesses:
     def _reserve_fixed_ports(
         self, rule: ImageRule, pod: ProgramPod, program: ContainerProcessOrTask, spec: ProcessSpec
     ) -> None:
-        """A port that no argument or variable names is fixed in the program's code, so it can't be moved."""
+        """A port that no argument or variable names is fixed in the program's code, so only the hook can move it."""
         container = program.config
         if spec.asks_for_ports:
             return
@@ -126,14 +142,17 @@ class HostProcesses:
         if pod.spec is not None and [each.name for each in pod.spec.spec.containers] == [container.name]:
             ports |= pod.target_ports
         for port in sorted(ports - program.requested_ports):
-            if not self._network.reserve_fixed_port(pod, port):
+            if self._network.reserve_fixed_port(pod, port):
+                if rule.host_image:
+                    program.fixed_ports.add(port)
+            elif not spec.is_hooked:
+                needs_root = os.name != "nt" and isinstance(find_bind_error(port), PermissionError)
                 message = (
-                    f"The port {port} is in use on this host. If the program listens on it, pass it "
-                    f"$(POD_PORT_{port}) in the rule's command or environment, which is a free port."
+                    f"The port {port} {'needs root' if needs_root else 'is in use'} on this host. If the program "
+                    f"fails to listen on it, pass it $(POD_PORT_{port}) in the rule's command or environment, "
+                    "which is a free port."
                 )
                 pod.record_event(container.name, _PORT_IN_USE, message, True)
-            elif rule.host_image:
-                program.fixed_ports.add(port)
 
     # Running
 
@@ -171,10 +190,17 @@ class HostProcesses:
         self._watchdog.forget_process(process.pid)
 
     async def _monitor(
-        self, process: Process, spec: ProcessSpec, pod: ProgramPod, program: ContainerProcessOrTask
+        self,
+        process: Process,
+        spec: ProcessSpec,
+        hook: HookSession,
+        pod: ProgramPod,
+        program: ContainerProcessOrTask,
     ) -> None:
         if spec.unknown_hosts:
-            watching = self._tasks.start(self._restart_for_new_service(spec, pod, program), name="peers")
+            watching = self._tasks.start(
+                self._restart_for_new_service(spec, hook, pod, program), name="peers"
+            )
             program.resources.callback(watching.cancel)
         with closing(OutputCopy(process, self._tasks)) as output:
             output.start(lambda reader, name: copy_to_log(reader, program.log, name))
@@ -185,12 +211,14 @@ class HostProcesses:
         program.exit_code = code or (TERMINATED_EXIT_CODE if program.is_interrupted else 0)
 
     async def _restart_for_new_service(
-        self, spec: ProcessSpec, pod: ProgramPod, program: ContainerProcessOrTask
+        self, spec: ProcessSpec, hook: HookSession, pod: ProgramPod, program: ContainerProcessOrTask
     ) -> None:
         """The variables of a running process can't be changed."""
         name = await self._network.wait_for_any_name(pod, spec.unknown_hosts)
         container = program.config
         if program.is_stopping or pod.spec is None:
+            return
+        if spec.is_hooked and not hook.has_warnings:  # it resolves the name by itself
             return
         message = f"The Service for {name} was created after the container had started"
         if container.annotations.get(RESTART_POLICY) == "Never":

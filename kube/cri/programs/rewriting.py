@@ -1,5 +1,8 @@
-"""Rewrites the paths and ports in a pod's arguments and environment variables to their host equivalents. Does
-no I/O.
+"""Rewrites the peers, ports and paths in a pod's arguments and environment variables to their host equivalents.
+Does no I/O.
+
+All three are searched in the original text, which is then edited once. Peers come first, because a peer's port may
+have the same number as one of the pod's own.
 
 The programs of all pods share the host's ports. A declared port is therefore replaced with a free host port
 where it is clearly meant: in ``--port=8443``, ``PORT=8443``, ``:8443`` and ``0.0.0.0:8443``, but not in
@@ -11,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from kube.base.cache import memoize
+from kube.cri.programs.peers import Edit, PeerDirectory, PeerFinder
 
 _UNSAFE_ENV_VAR_PATTERN: Final = re.compile(
     r"PATH|HOME|SHELL|TMPDIR|IFS|ENV|BASH_\w+|(?:LD|DYLD|GLIBC|MALLOC|PYTHON|PERL|RUBY|NODE|JAVA|JDK|GIT|SSL|OPENSSL)_?\w*"
@@ -36,11 +40,16 @@ _OWN_HOSTS: Final = ("", "0.0.0.0", "127.0.0.1", "localhost", "::", "::1")
 
 
 class PortAndPathRewriter:
-    """Rewrites ports and paths in strings. ``folders`` maps each mount path to its host directory. ``port``
-    maps a pod port to a host port.
-    """
+    """``folders`` maps each mount path to its host directory. ``port`` maps a pod port to a host port."""
 
-    def __init__(self, ports: Iterable[int], port: Callable[[int], int], folders: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        ports: Iterable[int],
+        port: Callable[[int], int],
+        folders: Mapping[str, str],
+        peers: PeerFinder | None = None,
+    ) -> None:
+        self._peers = peers or PeerFinder(PeerDirectory())
         self._declared = frozenset(ports)
         self._ports = _ports_pattern(tuple(self._declared))
         self._port = port
@@ -48,54 +57,67 @@ class PortAndPathRewriter:
         self._paths = _paths_pattern(tuple(sorted(folders, key=len, reverse=True)))
 
     def with_port(self, port: Callable[[int], int]) -> "PortAndPathRewriter":
-        return PortAndPathRewriter(self._declared, port, self._folders)
+        return PortAndPathRewriter(self._declared, port, self._folders, self._peers)
 
     def rewrite_arguments(self, arguments: Sequence[str]) -> list[str]:
         rewritten = []
-        for previous, text in zip(("", *arguments), arguments, strict=False):
+        peers = self._peers.find_in_arguments(arguments)
+        for previous, text, edits in zip(("", *arguments), arguments, peers, strict=False):
             is_option_value = previous.startswith("--") and "=" not in previous
-            option = previous.lstrip("-") if is_option_value else ""
-            rewritten.append(self._rewrite_paths(self._rewrite_ports(text, option), skip_prose=False))
+            self._add_ports(edits, text, previous.lstrip("-") if is_option_value else "")
+            self._add_paths(edits, text, skip_prose=False)
+            rewritten.append(_apply_edits(text, edits))
         return rewritten
 
     def rewrite_environment(self, variables: Mapping[str, str]) -> dict[str, str]:
         rewritten = {}
-        for name, given in variables.items():
-            value = given
+        for name, value in variables.items():
+            edits = self._peers.find_in_variable(name, variables)
             if not _is_port_of_other_host(name, variables):
-                value = self._rewrite_ports(value, name)
+                self._add_ports(edits, value, name)
             is_relative_url = name.upper().endswith("URL") and value.startswith("/")
             if not is_relative_url and not _URL_PATH_NAME_PATTERN.search(name):
-                value = self._rewrite_paths(value, skip_prose=True)
-            rewritten[self._rewrite_env_name(name)] = value
+                self._add_paths(edits, value, skip_prose=True)
+            rewritten[self._rewrite_env_name(name)] = _apply_edits(value, edits)
         return rewritten
 
-    def _rewrite_ports(self, text: str, name: str) -> str:
+    def _add_ports(self, edits: list[Edit], text: str, name: str) -> None:
         """``name`` is the variable or option whose value is ``text``, or empty for a positional argument."""
-
-        def replace(found: re.Match[str]) -> str:
+        for found in _find_unedited(self._ports, text, edits):
             if not found[1]:  # a number without a host
                 option = _OPTION_PATTERN.search(_text_before(found))
                 label = name if option is None else option[1] or option[2]
                 if label and not _is_port_name(label):
-                    return found[0]
-            return f"{found[1]}{self._port(int(found[2]))}"
+                    continue
+            edits.append(Edit(*found.span(2), str(self._port(int(found[2])))))
 
-        return text if self._ports is None else self._ports.sub(replace, text)
-
-    def _rewrite_paths(self, text: str, *, skip_prose: bool) -> str:
-        def replace(found: re.Match[str]) -> str:
+    def _add_paths(self, edits: list[Edit], text: str, *, skip_prose: bool) -> None:
+        for found in _find_unedited(self._paths, text, edits):
             if skip_prose and _PROSE_PATTERN.search(_text_before(found)):
-                return found[0]
-            return self._folders[found[0]]
-
-        return text if self._paths is None else self._paths.sub(replace, text)
+                continue
+            edits.append(Edit(*found.span(), self._folders[found[0]]))
 
     def _rewrite_env_name(self, name: str) -> str:
         """Rewrites a port at the end of an environment variable's name, as in ``SERVE_PORT_80``."""
         before, _, number = name.rpartition("_")
         is_port = number.isascii() and number.isdecimal() and int(number[:6]) in self._declared
         return f"{before}_{self._port(int(number))}" if is_port and _is_port_name(before) else name
+
+
+def _find_unedited(pattern: re.Pattern[str] | None, text: str, edits: Sequence[Edit]) -> list[re.Match[str]]:
+    if pattern is None:
+        return []
+    edited = {position for each in edits for position in range(each.start, each.end)}
+    return [found for found in pattern.finditer(text) if edited.isdisjoint(range(*found.span()))]
+
+
+def _apply_edits(text: str, edits: Iterable[Edit]) -> str:
+    parts: list[str] = []
+    position = 0
+    for edit in sorted(set(edits)):  # two hosts may share a port
+        parts += (text[position : edit.start], edit.text)
+        position = edit.end
+    return "".join((*parts, text[position:]))
 
 
 def _text_before(found: re.Match[str]) -> str:

@@ -26,6 +26,7 @@ class _Fields(msgspec.Struct, kw_only=True, rename="camel"):
     host_image: bool = False
     directory: str = ""
     venv: str = ""
+    python_hook: bool = True
     environment: dict[str, str] = {}
 
     def __post_init__(self) -> None:
@@ -138,7 +139,8 @@ def _parse_program(text: str) -> _Fields:
 def _to_yaml_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Lets a dict in Python have paths, and the spelling of ``ImageRule``."""
     plain = msgspec.to_builtins(dict(fields), enc_hook=os.fspath)
-    return {"hostImage" if name == "host_image" else name: value for name, value in plain.items()}
+    spellings = {"host_image": "hostImage", "python_hook": "pythonHook"}
+    return {spellings.get(name, name): value for name, value in plain.items()}
 
 
 def _sort_rules(rules: Iterable[ImageRule]) -> tuple[ImageRule, ...]:

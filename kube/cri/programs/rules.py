@@ -61,6 +61,10 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """The working directory of the process. The default is that of the cluster."""
     venv: str = ""
     """The virtual environment of the process."""
+    python_hook: bool = True
+    """Whether Python processes on the default nodes load the hook that makes the Service names, ports and mount
+    paths in their code work.
+    """
 
     def __post_init__(self) -> None:
         coerce_fields(self, command=_to_words)

@@ -55,7 +55,7 @@ class HostProgramRunner:
         self._tasks = HostTaskOwner("programs")
         self._cleanups = TaskOwner("cleanup of programs")
         self._programs: dict[ContainerProcessOrTask, None] = {}
-        self._processes = HostProcesses(self.network, self.directories)
+        self._processes = HostProcesses(self.network, self.directories, self.output)
 
     def find_image_rule(self, image: str) -> ImageRule | None:
         return find_image_rule(self.rules, image)

@@ -1,5 +1,6 @@
 """The programs of ``kube kind``, called as scripts call them."""
 
+import asyncio
 import json
 import os
 import shlex
@@ -10,11 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from kube import Client
 from kube.cli.kind.arguments import rewrite_arguments
 from kube.cli.kind.docker import parse_build_tags
 from kube.cli.kind.program import kind
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.kind.harness import Shell, require_runtime
+from tests.cri.programs.workloads import build_pod, wait_for_message
 from tests.docs.test_real_containers import save
 from tests.e2e.harness import READY, first_kubectl
 
@@ -87,7 +90,30 @@ def test_mistakes_are_named(shell: Shell) -> None:
         assert message in said
     assert "_KIND_COMPLETE" in shell.run("kind completion zsh").stdout
     assert shell.run("kind version").stdout.startswith("kind v0.")
-    assert "needs the runtime" in shell.run("kube kind --runtime simulated --host-image a", code=2).stderr
+    assert "oci would pull a," in shell.run("kube kind --program a=true", code=2).stderr
+
+
+@pytest.mark.long
+def test_simulated_nodes_run_the_rules_and_can_require_them(shell: Shell) -> None:
+    (shell.home / "programs.yaml").write_text("first: echo one")
+    shell.install(
+        "--runtime simulated --programs programs.yaml --host-image 'second=echo two' --require-programs"
+    )
+    assert "of first, second are not adapted" in shell.run("cd / && kind create cluster").stderr
+    assert "stands in for it" in shell.run("kind load docker-image first").stderr
+
+    async def run_pods() -> None:
+        async with Client.from_kubeconfig(shell.kubeconfig) as client:
+            names = "first", "second", "third"
+            await client.apply(
+                [build_pod(each, image=each, spec={"restartPolicy": "Never"}) for each in names]
+            )
+            for name, word in (("first", "one"), ("second", "two")):
+                await client.wait_for("pod", name, "Succeeded", timeout=300)
+                assert await client.logs(name) == f"{word}\n"
+            await wait_for_message(client, "third", "ErrImagePull")
+
+    asyncio.run(run_pods())
 
 
 @pytest.mark.long

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kube.cri.programs.peers import PeerDirectory, PeerRewriter
+from kube.cri.programs.peers import PeerDirectory, PeerFinder
+from kube.cri.programs.rewriting import PortAndPathRewriter
 
 PORTS = {"db": 5432, "web": 80, "web.shop": 80, "redis": 6379}
 
@@ -14,8 +15,14 @@ def link_port(name, port):
 
 
 @pytest.fixture
-def rewriter():
-    return PeerRewriter(PeerDirectory(PORTS.__contains__, link_port, lambda _: "FIXED"))
+def peers():
+    return PeerFinder(PeerDirectory(PORTS.__contains__, link_port, lambda _: "FIXED"))
+
+
+@pytest.fixture
+def rewriter(peers):
+    """The pod's own ports have the same numbers as those of its peers."""
+    return PortAndPathRewriter(PORTS.values(), lambda _: 1, {}, peers)
 
 
 @pytest.mark.parametrize(
@@ -32,9 +39,9 @@ def rewriter():
         ("PGHOST", "db", "FIXED"),
     ],
 )
-def test_a_service_in_the_place_of_a_host_is_redirected(rewriter, name, given, expected):
+def test_a_service_in_the_place_of_a_host_is_redirected(rewriter, peers, name, given, expected):
     assert rewriter.rewrite_environment({name: given}) == {name: expected}
-    assert not rewriter.skipped
+    assert not peers.skipped
 
 
 @pytest.mark.parametrize(
@@ -48,15 +55,15 @@ def test_a_service_in_the_place_of_a_host_is_redirected(rewriter, name, given, e
         ("s3://web/key", "the URL has no port"),
     ],
 )
-def test_another_mention_of_a_service_stays_and_is_reported(rewriter, given, reason):
+def test_another_mention_of_a_service_stays_and_is_reported(rewriter, peers, given, reason):
     assert rewriter.rewrite_environment({"A": given}) == {"A": given}
-    assert rewriter.skipped == {"A": reason}
+    assert peers.skipped == {"A": reason}
 
 
-def test_other_values_stay_and_only_hosts_are_remembered(rewriter):
+def test_other_values_stay_and_only_hosts_are_remembered(rewriter, peers):
     given = {"A": "http://web.dev/web", "B_HOST": "later", "C": "word", "D": "s3://bucket", "HOSTNAME": "web"}
     assert rewriter.rewrite_environment(given) == given
-    assert (rewriter.unknown, rewriter.skipped) == ({"web.dev", "later"}, {})
+    assert (peers.unknown, peers.skipped) == ({"web.dev", "later"}, {})
 
 
 @pytest.mark.parametrize(
@@ -64,6 +71,12 @@ def test_other_values_stay_and_only_hosts_are_remembered(rewriter):
     [
         (["--url=http://web/?a=b", "db"], ["--url=http://LOCAL:81/?a=b", "db"]),
         (["psql", "-h", "db", "-U", "db"], ["psql", "-h", "FIXED", "-U", "db"]),
+        (
+            ["--a-port=80", "--a-host", "web", "--port", "80"],
+            ["--a-port=80", "--a-host", "FIXED", "--port", "1"],
+        ),
+        (["wait -h web -p 80 && serve -p 80"], ["wait -h FIXED -p 80 && serve -p 1"]),
+        (["wait -h web; serve -p 80"], ["wait -h FIXED; serve -p 1"]),
         (["-h ", " db"], ["-h ", " FIXED"]),
         (["--db-host=db", "web", "3"], ["--db-host=FIXED", "web", "3"]),
         (
@@ -74,3 +87,9 @@ def test_other_values_stay_and_only_hosts_are_remembered(rewriter):
 )
 def test_arguments_are_redirected_word_by_word(rewriter, given, expected):
     assert rewriter.rewrite_arguments(given) == expected
+
+
+@pytest.mark.parametrize("label", ["HOST", "HOSTNAME", "SERVER", "ADDR", "ADDRESS"])
+def test_a_peers_port_stays_although_the_pod_has_the_same(rewriter, label):
+    given = {"API_PORT": "80", f"API_{label}": "web", "HTTP_PORT": "80", "HTTP_SERVER": "gunicorn"}
+    assert list(rewriter.rewrite_environment(given).values()) == ["80", "FIXED", "1", "gunicorn"]

@@ -131,3 +131,12 @@ def test_a_services_host_without_its_port_needs_the_services_own_port(text, need
 
 def test_a_host_image_may_take_its_whole_command_from_the_pod():
     assert build({"host_image": True}, command=(sys.executable, "-V")).command[1:] == ["-V"]
+
+
+@pytest.mark.parametrize(("host", "port"), [("db", "5432"), ("localhost", "1")])
+def test_a_client_in_a_servers_image_keeps_the_default_port_of_its_peer(host, port):
+    rule = ImageRule(image="db", host_image=True, environment={"PGPORT": "$(POD_PORT_5432)"})
+    config = ContainerConfig("main", "db", "", command=(sys.executable, "-h", host))
+    peers = PeerDirectory("db".__eq__, lambda *_: ("127.0.0.1", 2), lambda _: "127.0.0.2")
+    spec = ProcessSpec(rule, config, ports=[], host_port=lambda _: 1, peers=peers, node_variables={})
+    assert spec.environment["PGPORT"] == port

@@ -27,6 +27,10 @@ class ListenerKey(NamedTuple):
     """The UID of the only client, or None if pods share the listener."""
     ip: str = ""
     """If set, the listener has this address and the Service's own port number. Otherwise it has a free port."""
+    alias_ip: str = ""
+    """If set, the listener has this address and the port number in the Service's variables."""
+    ends_with_server: bool = False
+    """Whether it closes with the pod that it leads to. A long-lived client would collect such listeners."""
 
 
 class Listener:
@@ -96,9 +100,9 @@ class Listeners:
                 listener.clients -= {client}
 
     def close_orphans(self) -> None:
-        """Closes the host program's listeners for Services and pods that are gone."""
+        """Closes the listeners for Services and pods that are gone, unless a pod may have kept the address."""
         for key in tuple(self.by_key):
-            if key.owner == HOST_PROGRAM.uid and not self._exists(key.name):
+            if (key.owner == HOST_PROGRAM.uid or key.ends_with_server) and not self._exists(key.name):
                 self.close(key)
 
     def _exists(self, name: str) -> bool:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from kube.actors.network.service_listeners.faults import Flow, ListenerFaults, LocalNodes
+from kube.actors.network.service_listeners.hook_routes import HookRoutes
 from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import Resolver
 from kube.actors.network.service_listeners.peers import PeerLinks
@@ -21,7 +22,7 @@ from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.base.concurrency.tasks import TaskOwner
 from kube.client.typed import TypedClient
-from kube.cri.programs.network import Address, PodNetwork, to_pod_port
+from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod
@@ -73,6 +74,7 @@ class LoopbackServiceNetwork(PodNetwork):
             self._view, relay.forward, system.rng.fork("service listeners"), self._tasks
         )
         self._resolver = Resolver(self._view, self._listeners, get_api_url)
+        self._hook_routes = HookRoutes(self._view, self._listeners, self._resolver)
         self._peers = PeerLinks(
             self._view, self._listeners, self._resolver, self._fixed_ports, self.faults.check
         )
@@ -160,6 +162,23 @@ class LoopbackServiceNetwork(PodNetwork):
             for each in await self._client.list(NetworkPolicy, namespace=pod.metadata.namespace)
             if matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
         ]
+
+    # The hook in Python processes. They start after open_peer_directory, so the view is synced.
+
+    async def look_up_host(self, pod: ProgramPod, host: str) -> HostRecord | None:
+        return await self._hook_routes.look_up(pod, host)
+
+    def is_cluster_ip(self, host: str) -> bool:
+        return self._hook_routes.is_cluster_ip(host)
+
+    async def route_connection(self, pod: ProgramPod, target: str, port: int) -> Address | None:
+        return await self._hook_routes.route(pod, target, port)
+
+    def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:
+        return self._peers.relay_direct_link(pod, ip, port)
+
+    def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:
+        return self._hook_routes.find_missed_service(pod, host, port)
 
     # The peers of processes
 

@@ -42,6 +42,8 @@ class PeerLinks:
         self._check_flows = check_flows
         self._direct_clients: dict[ListenerKey, set[Peer]] = {}
         """The clients of each listener that is closed because the server holds its port."""
+        self._relayed: dict[Peer, set[ListenerKey]] = {}
+        """The closed listeners in place of which a client's hook has got another."""
 
     def open_directory(self, pod: ProgramPod) -> PeerDirectory:
         return PeerDirectory(
@@ -51,17 +53,29 @@ class PeerLinks:
         )
 
     def remove_client(self, client: Peer) -> None:
+        self._relayed.pop(client, None)
         for key, clients in tuple(self._direct_clients.items()):
             clients.discard(client)
             if not clients:
                 del self._direct_clients[key]
 
+    def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:
+        client = Peer.from_program(pod)
+        for key, clients in self._direct_clients.items():
+            if (key.ip, key.port) == (ip, port) and client in clients:
+                if ip == LOOPBACK and self._is_served_at_own_port(key.name, port, pod):
+                    return ""  # a pod of the Service may mean itself, as its exec probe does
+                self._relayed.setdefault(client, set()).add(key)
+                return key.name
+        return ""
+
     def list_direct_flows(self) -> tuple[Flow, ...]:
-        return tuple(
-            Flow(frozenset(clients), self._fixed_ports[key.port], key.port)
-            for key, clients in self._direct_clients.items()
-            if key.port in self._fixed_ports
-        )
+        flows = []
+        for key, clients in self._direct_clients.items():
+            direct = frozenset(each for each in clients if key not in self._relayed.get(each, ()))
+            if direct and key.port in self._fixed_ports:
+                flows.append(Flow(direct, self._fixed_ports[key.port], key.port))
+        return tuple(flows)
 
     def hand_over_port(self, server: ProgramPod, port: int) -> set[str]:
         """Closes the listeners whose port the Service's own pod needs, and returns their IP addresses."""
@@ -113,6 +127,7 @@ class PeerLinks:
         for ip in (*known, *ips):
             with suppress(OSError):
                 self._listen_on_own_ports(pod, qualified, numbers, ip)
+                self._listen_on_variable_ports(pod, qualified, ip)
                 return ip
         raise LookupError(f"the port {' or '.join(map(str, numbers))} of this host is in use, or needs root")
 
@@ -135,6 +150,15 @@ class PeerLinks:
         for key in direct_keys:
             self._direct_clients.setdefault(key, set()).add(Peer.from_program(pod))
         self._check_flows(self.list_direct_flows())
+
+    def _listen_on_variable_ports(self, pod: ProgramPod, name: str, ip: str) -> None:
+        """A program may combine the address with ``NAME_SERVICE_PORT``. Raises OSError."""
+        client = Peer.from_program(pod)
+        for key, listener in tuple(self._listeners.by_key.items()):
+            address = ip, listener.address[1]
+            is_variable = key == ListenerKey(name, key.port, key.owner) and client in listener.clients
+            if is_variable and address not in self._listeners.by_address:
+                self._listeners.ensure(pod, key._replace(alias_ip=ip), address)
 
     def _is_taken(self, ip: str, port: int) -> bool:
         if port in self._fixed_ports or (ip, port) in self._listeners.by_address:

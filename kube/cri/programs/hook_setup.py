@@ -1,0 +1,85 @@
+"""Decides which programs load the hook in ``hook/``, and tells the user about the others."""
+
+import os
+import re
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from itertools import takewhile
+from pathlib import Path
+from typing import Final
+
+from kube.cri.interface import Mount, RuntimeServiceError
+from kube.cri.programs import entry_points
+from kube.cri.programs.rules import ImageRule
+
+HOOK_VARIABLE: Final = "KUBE_HOOK"
+"""The key of the control channel, the pod's host name, and each mount path with its volume, separated by tabs."""
+_STARTUP_DIR: Final = Path(__file__).parent / "hook" / "startup"
+_PYTHON_PATTERN: Final = re.compile(r"(?:python|pypy|py)[\d.]*[tw]?(?:\.exe)?", re.IGNORECASE)
+_ISOLATING_OPTION_PATTERN: Final = re.compile(r"-[bBdOPqsuv]*[EIS]\w*")
+_SHEBANG_PATTERN: Final = re.compile(r"#!(?:/bin/sh\n'''exec')?(.*)")
+"""Installers go through the shell if the path of Python is long or has spaces."""
+
+
+def has_hook(rule: ImageRule) -> bool:
+    """A packaged application lacks the hook's source files."""
+    return rule.python_hook and (_STARTUP_DIR / "sitecustomize.py").is_file()
+
+
+def build_hook_variable(key: str, hostname: str, mounts: Iterable[Mount]) -> dict[str, str]:
+    fields = [key, hostname]
+    for mount in mounts:
+        if mount.readonly and "\t" not in mount.container_path + mount.host_path:
+            fields += (mount.container_path, mount.host_path)
+    return {HOOK_VARIABLE: "\t".join(fields)}
+
+
+def build_python_path(variables: Mapping[str, str]) -> str:
+    return os.pathsep.join(filter(None, (str(_STARTUP_DIR), variables.get("PYTHONPATH"))))
+
+
+def is_python_command(command: Sequence[str]) -> bool:
+    """Returns whether a command's own process is a Python that reads PYTHONPATH. Its first word is a path."""
+    program = Path(command[0])
+    if _PYTHON_PATTERN.fullmatch(program.name):
+        options = takewhile(lambda each: each.startswith("-"), command[1:])
+        return not any(map(_ISOLATING_OPTION_PATTERN.fullmatch, options))
+    if program.suffix.lower() == ".exe":  # pip's launchers on Windows
+        return program.parent.name.lower() == "scripts"
+    with suppress(OSError), program.open(errors="replace") as file:
+        shebang = _SHEBANG_PATTERN.match(file.read(1024))
+        words = [each.strip("'\"") for each in shebang[1].split()] if shebang else []
+        for index, word in enumerate(words):
+            if _PYTHON_PATTERN.fullmatch(Path(word).name):
+                return is_python_command(words[index:])
+    return False
+
+
+def describe_remedy() -> str:
+    if sys.platform == "linux":
+        return "use --runtime process, which has real names, ports and paths"
+    return (
+        "pass $(NAME_SERVICE_HOST), $(NAME_SERVICE_PORT) and $(POD_PORT_80) in the rule, "
+        "or use --runtime process in a Linux VM"
+    )
+
+
+def describe_unadapted(programs: str) -> str:
+    return (
+        f"Service names, ports and mount paths in the code or files of {programs} are not adapted to this host, "
+        f"except in Python processes that use the pod's PYTHONPATH. If there are any, {describe_remedy()}."
+    )
+
+
+def describe_unadapted_rules(rules: Iterable[ImageRule]) -> str:
+    """Returns one line about the rules whose commands are not Python, or an empty string."""
+    images = []
+    for rule in rules:
+        if rule.command and rule.python_hook:
+            variables = {**entry_points.build_base_environment(rule, os.environ), **rule.environment}
+            with suppress(RuntimeServiceError):  # a missing program has its own message
+                program = entry_points.find_executable(rule.argv[0], variables, rule.directory)
+                if not is_python_command([program, *rule.argv[1:]]):
+                    images.append(rule.image)
+    return describe_unadapted(", ".join(images)) if images else ""

@@ -1,0 +1,47 @@
+"""Which programs are known to load the hook, and what the user is told about the others."""
+
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from kube import ImageRule
+from kube.cri.programs import hook_setup
+
+
+@pytest.mark.parametrize(
+    ("command", "content", "is_python"),
+    [
+        ("python3.9 -u main.py -I", "", True),
+        ("python.exe -uI main.py", "", False),
+        ("Scripts/gunicorn.exe", "", True),
+        ("redis.exe", "", False),
+        ("celery -E", "#!/usr/bin/env python3\n", True),
+        ("tool", "#!/usr/bin/python3 -Es\n", False),
+        ("flask", "#!/bin/sh\n'''exec' '/my env/bin/python' \"$0\"\n", True),
+        ("start.sh", "#!/bin/sh\npython main.py\n", False),
+    ],
+)
+def test_python_is_recognized_by_its_name_or_a_scripts_first_line(tmp_path, command, content, is_python):
+    name, *arguments = command.split()
+    (tmp_path / "Scripts").mkdir()
+    (tmp_path / name).write_text(content)
+    assert hook_setup.is_python_command([str(tmp_path / name), *arguments]) == is_python
+
+
+@pytest.mark.parametrize(
+    ("platform", "remedy"), [("linux", "any, use --runtime process"), ("darwin", "Linux VM")]
+)
+def test_one_line_names_all_other_programs_and_the_platforms_remedy(monkeypatch, platform, remedy):
+    monkeypatch.setattr(hook_setup, "sys", SimpleNamespace(platform=platform))
+    isolated = [sys.executable, "-I"]
+    quiet = [
+        ImageRule(image="a", command=[sys.executable]),
+        ImageRule(image="b", command=isolated, python_hook=False),
+    ]
+    assert not hook_setup.describe_unadapted_rules(quiet)
+    line = hook_setup.describe_unadapted_rules(
+        [*quiet, *(ImageRule(image=each, command=isolated) for each in "cd")]
+    )
+    assert "of c, d are not adapted" in line
+    assert remedy in line
