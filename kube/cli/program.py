@@ -12,9 +12,10 @@ import click
 def program(target: str, args: tuple[str, ...]) -> None:
     """Run an application or a pod's coroutine function as a container's command.
 
-    An ASGI, WSGI or aiohttp application is served on the port of --port in ARGS, or else on $PORT or 8000. A coroutine
-    function gets a PodProgram with ARGS. SIGTERM stops either gracefully, and the exit status is then 143. MODULE may
-    also be a Python file, and NAME() calls a factory.
+    An ASGI, WSGI or aiohttp application is served on the port of --port in ARGS, or else on $PORT or 8000. --threads or
+    $WSGI_THREADS sets the threads of a WSGI application. A coroutine function gets a PodProgram with ARGS. SIGTERM stops
+    either gracefully, and the exit status is then 143. MODULE may also be a Python file, and NAME() calls a factory or a
+    main function.
     """
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
