@@ -27,7 +27,7 @@ async def work(pod):
 
 
 def create_cluster(*manifests, program=work, **settings):
-    return Cluster(clock=LoopClock(), programs={"web": program}, manifests=manifests, **settings)
+    return Cluster(clock=LoopClock(1e9), programs={"web": program}, manifests=manifests, **settings)
 
 
 async def follow(client, target):

@@ -66,9 +66,9 @@ async def test_a_used_target_port_is_reported_only_for_a_process_that_may_need_i
 
 @pytest.mark.parametrize(
     ("path", "platform", "is_launched"),
-    [(ACCOUNT_PATH, "linux", True), (ACCOUNT_PATH, "darwin", False), ("/data", "linux", False)],
+    [(ACCOUNT_PATH, "linux", True), (ACCOUNT_PATH, "darwin", False), ("/data", "linux", True)],
 )
-def test_the_launcher_needs_linux_and_a_service_account(tmp_path, monkeypatch, path, platform, is_launched):
+def test_the_launcher_needs_linux_but_no_service_account(tmp_path, monkeypatch, path, platform, is_launched):
     monkeypatch.setattr(api_access, "sys", SimpleNamespace(platform=platform, executable="python"))
     container = ContainerConfig("main", "web", "", mounts=(Mount(path, "/host"),))
     assert bool(api_access.build_launcher_prefix(container, tmp_path)) == is_launched
