@@ -19,7 +19,7 @@ from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_f
 from kube.cri.wildcard import matches_wildcard
 
 ADDRESS_PATTERN: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
-APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\(\))?")
+APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\([^:]*\))?")
 
 ProgramKind = Literal["coroutine", "module", "image", "command"]
 """Decides which fields of a pod have an effect. An address counts as a command."""
@@ -61,6 +61,10 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """The working directory of the process. The default is that of the cluster."""
     venv: str = ""
     """The virtual environment of the process."""
+    python_hook: bool = True
+    """Whether Python processes on the default nodes load the hook that makes the Service names, ports and mount
+    paths in their code work.
+    """
 
     def __post_init__(self) -> None:
         coerce_fields(self, command=_to_words)
