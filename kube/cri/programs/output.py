@@ -47,9 +47,9 @@ class ProgramOutput:
             self._reported[key] = inf
             self._log(get_logger(USER).warning, message)
 
-    def _log(self, write: Callable[[str], None], message: str) -> None:
+    def _log(self, write: Callable[..., None], message: str) -> None:
         # Without the context, the line does not name the reconcile that once created the pod as its cause.
-        log = partial(Context().run, write, message)
+        log = partial(Context().run, partial(write, message))
         if self.terminal is None:
             log()
         else:
