@@ -30,6 +30,7 @@ class IdleRaftTickPauser:
         self._wanted = asyncio.Event()
         self._wanted.set()
         self._is_check_pending = False
+        self._is_closed = False
         self._timer: Cancellable | None = None
 
     async def wait_until_raft_ticks_needed(self) -> None:
@@ -49,6 +50,7 @@ class IdleRaftTickPauser:
             self._schedule_wakeup(self._tick)
 
     def close(self) -> None:
+        self._is_closed = True
         if self._timer is not None:
             self._timer.cancel()
 
@@ -56,7 +58,7 @@ class IdleRaftTickPauser:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if seconds < math.inf:
+        if seconds < math.inf and not self._is_closed:
             self._timer = self._timeline.call_later(seconds, self._wake_if_ticks_needed)
 
     def _wake_if_ticks_needed(self) -> None:

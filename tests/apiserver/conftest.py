@@ -32,6 +32,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.clock import FakeClock
+from tests.leftovers import assert_no_watches, leaving_nothing
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 
@@ -67,10 +68,11 @@ class Sink:
 async def store() -> AsyncIterator[LocalStore]:
     """One member, with the host's clock."""
     clock = SystemClock()
-    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
+    async with leaving_nothing(), ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         yield store
+        assert_no_watches(store)
         await store.aclose()
 
 

@@ -16,6 +16,7 @@ from kube.simulation.loop import run
 from kube.store.administration import Alarm, AlarmType
 from kube.store.config import StoreConfig
 from tests.client.memory_api import MemoryApi
+from tests.leftovers import assert_no_watches, leaving_nothing
 
 EPOCH = 1_700_000_000.0
 NO_SPACE = Alarm(1, AlarmType.NOSPACE)
@@ -24,7 +25,7 @@ NO_SPACE = Alarm(1, AlarmType.NOSPACE)
 def on_virtual_time(test):
     @wraps(test)
     def run_test(**arguments):
-        run(test(**arguments))
+        run(leaving_nothing()(test)(**arguments))
 
     return run_test
 
@@ -35,6 +36,7 @@ async def open_virtual_store():
         store = await create_store(system, StoreConfig(replicas=1), None, system.rng, parts)
         await start_store_member_actors(system, store)
         yield store
+        assert_no_watches(store)
 
 
 def build(kind, name, meta=None, **fields):

@@ -46,6 +46,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.initializers import INITIALIZERS
 from kube.simulation.loop import run
 from kube.store.local import LocalStore, StoreConfig
+from tests.leftovers import assert_no_watches, leaving_nothing
 
 sys.path.append(str(Path(__file__).parent))
 
@@ -192,7 +193,7 @@ def virtual(test: Callable[[Cluster], Awaitable[None]]) -> Callable[[], None]:
 @asynccontextmanager
 async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
     chance = SeededRandom(7)
-    async with ActorSystem(clock=clock, rng=chance) as system:
+    async with leaving_nothing(), ActorSystem(clock=clock, rng=chance) as system:
         store = LocalStore(StoreConfig(), clock, chance.fork("store"))
         await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
@@ -210,4 +211,5 @@ async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
         await transport.aclose()
         await verbs.aclose()
         await factory.aclose()
+        assert_no_watches(store)
         await store.aclose()

@@ -11,6 +11,7 @@ import pytest
 
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
+from tests.leftovers import leaving_nothing
 
 try:
     import uvloop
@@ -35,10 +36,8 @@ def pytest_asyncio_loop_factories(config, item):
 
 @pytest.fixture
 async def system():
-    before = asyncio.all_tasks()
-    system = ActorSystem(rng=SeededRandom(1))
-    yield system
-    await system.stop()
-    left = asyncio.all_tasks() - before - {asyncio.current_task()}
-    assert [task.get_name() for task in left] == []
+    async with leaving_nothing():
+        system = ActorSystem(rng=SeededRandom(1))
+        yield system
+        await system.stop()
     assert system.describe() == ()

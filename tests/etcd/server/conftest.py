@@ -25,6 +25,7 @@ from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from tests.e2e.harness import REPOSITORY, missing
+from tests.leftovers import assert_no_watches, leaving_nothing
 
 
 @dataclass
@@ -43,7 +44,7 @@ Serve = Callable[..., Awaitable[Serving]]
 @pytest.fixture
 async def serve() -> AsyncIterator[Serve]:
     """Starts a store and serves it. The fixture closes everything after the test."""
-    async with AsyncExitStack() as parts:
+    async with leaving_nothing(), AsyncExitStack() as parts:
 
         async def start(
             replicas: int = 1, config: EtcdServerConfig | None = None, tls: Any = None, **store: Any
@@ -56,6 +57,7 @@ async def serve() -> AsyncIterator[Serve]:
             system = ActorSystem(clock=guard, rng=SeededRandom(1))
             parts.push_async_callback(system.stop)
             await start_store_member_actors(system, local)
+            parts.callback(assert_no_watches, local)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))
             host, port = await server.listen("127.0.0.1", 0, tls)
             return Serving(local, server, f"{host}:{port}", system)

@@ -12,6 +12,7 @@ from functools import partial, wraps
 from itertools import count
 
 from kube.simulation.loop import VirtualTimeLoop
+from tests.leftovers import leaving_nothing
 
 _TIMEOUT_SECONDS = 600
 
@@ -67,16 +68,14 @@ def at_each_real_iteration(test):
 
 
 def at_each_iteration(test, loop_class=_VirtualLoop):
-    """Repeats an async test, whose first argument is ``interrupt``. No run may leave a task or an unhandled error."""
+    """Repeats an async test, whose first argument is ``interrupt``. No run may leave a task, a timer or an unhandled error."""
 
     async def run_once(loop, fixtures):
         errors = []
         loop.set_exception_handler(lambda _, context: errors.append(context))
-        await test(loop.interrupt, **fixtures)
-        if others := asyncio.all_tasks() - {asyncio.current_task()}:
-            await asyncio.wait(others, timeout=5)
+        async with leaving_nothing():
+            await test(loop.interrupt, **fixtures)
         assert not errors, errors
-        assert asyncio.all_tasks() == {asyncio.current_task()}, asyncio.all_tasks()
 
     @wraps(test)
     def sweep(**fixtures):

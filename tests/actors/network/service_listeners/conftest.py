@@ -6,6 +6,7 @@ import pytest
 from kube.actors.network import route_waits
 from kube.actors.network.service_listeners import lookups
 from tests.actors.network.service_listeners.world import World
+from tests.leftovers import leaving_nothing
 
 
 @pytest.fixture
@@ -19,7 +20,7 @@ async def world(monkeypatch):
     monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", resolve)
     for module in (route_waits, lookups):
         monkeypatch.setattr(module, "PROPAGATION_SECONDS", 1e6)
-    async with World() as world:
+    async with leaving_nothing(), World() as world:
         world.complete_lists()
         yield world
 

@@ -40,6 +40,7 @@ from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
 from tests.clock import FakeClock
+from tests.leftovers import assert_no_watches, leaving_nothing
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
 
@@ -155,7 +156,7 @@ class World:
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
     clock, table = SystemClock(), build_builtin_resource_table()
-    async with ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
+    async with leaving_nothing(), ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
@@ -170,6 +171,7 @@ async def client() -> AsyncIterator[Client]:
         await client.aclose()
         await verbs.aclose()
         await factory.aclose()
+        assert_no_watches(store)
         await store.aclose()
 
 
