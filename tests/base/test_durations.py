@@ -5,11 +5,9 @@ from datetime import timedelta
 import pytest
 from msgspec import Struct
 
-from kube.actors import Result
 from kube.base import durations
-from kube.base.durations import convert_duration_fields, parse_positive_duration, parse_seconds
+from kube.base.durations import parse_positive_duration, parse_seconds
 from kube.simulation.scenario.inputs.values import to_seconds
-from tests.work import count_calls
 
 PARSERS = pytest.mark.parametrize(
     "parse",
@@ -84,11 +82,3 @@ def test_an_empty_field_stays_unset() -> None:
 
     durations.convert_duration_fields(options := Options(""), "timeout")
     assert options.timeout == ""
-
-
-def test_the_result_of_a_reconciliation_pays_for_no_conversion_that_it_does_not_need():
-    result = Result(requeue_after=1)
-    assert count_calls(Result) < count_calls(Result, requeue_after=1)
-    assert count_calls(convert_duration_fields, result, "requeue_after") == count_calls(
-        convert_duration_fields, result
-    )

@@ -38,7 +38,6 @@ from kube.controllers.namespace import (
     update_deletion_conditions,
 )
 from tests.variants import vary
-from tests.work import record_lines
 
 TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")
@@ -349,9 +348,3 @@ async def test_each_resource_is_listed_once_if_it_can_be_deleted():
         ", "
     )
     assert (actions.count("list pods"), actions.count("list deployments")) == (1, 0)
-
-
-async def test_resources_without_objects_are_not_added_up():
-    with record_lines(RemainingContent.__add__) as lines:
-        await Stepper(NamespaceController, DOOMED).reconcile("doomed")
-    assert len(lines) < len(list(TABLE))

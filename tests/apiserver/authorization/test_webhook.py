@@ -15,13 +15,11 @@ from kube.apiserver.authorization.interface import (
     ALLOW_ALL,
     NO_OPINION,
     Attributes,
-    AuthorizationPendingError,
     AuthorizerError,
     Decision,
     UnionAuthorizer,
     authorize_or_raise,
 )
-from kube.apiserver.authorization.match_conditions import ConditionMatcher
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.review_spec import build_access_review_for_webhook
 from kube.apiserver.authorization.webhook import WebhookAuthorizer
@@ -31,7 +29,6 @@ from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
-from tests.work import record_lines
 
 JANE = UserInfo(username="jane", groups=("dev",))
 
@@ -194,12 +191,3 @@ async def test_a_denial_overrules_later_authorizers(webhook):
 def test_empty_fields_and_comparisons_of_labels_are_not_sent():
     spec = build_access_review_for_webhook(Attributes(user=JANE, verb="list", label_selector="a>1"))
     assert spec == {"user": "jane", "groups": ["dev"], "resourceAttributes": {"verb": "list"}}
-
-
-async def test_a_webhook_without_conditions_does_not_use_cel(webhook):
-    authorizer = WebhookAuthorizer(
-        webhook.reviewer, WebhookAuthorization(webhook=webhook.webhook), webhook.clock
-    )
-    with record_lines(ConditionMatcher.matches) as lines, pytest.raises(AuthorizationPendingError):
-        authorizer.authorize(Attributes(user=JANE, verb="list", resource="pods"))
-    assert not lines

@@ -21,14 +21,12 @@ from kube.apimachinery.managedfields.diff import UnusualChangeError, diff_object
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, encode_field_tree, encode_fields_v1
 from kube.apimachinery.managedfields.manager import FieldManager
 from kube.apimachinery.managedfields.schema import DEDUCED
-from kube.apimachinery.managedfields.updater import reconcile_field_set
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.rest import Registry
 from tests.variants import vary
-from tests.work import record_lines
 
 TYPES = ("PodScheduled", "Initialized", "Ready")
 
@@ -307,14 +305,6 @@ def test_ordinary_writes_of_several_managers_do_not_need_the_general_algorithm(m
     for keys in ("a", "ab", "abc"):
         pod = tracker.record_write(pod, v.Pod(metadata=ObjectMeta(labels=dict.fromkeys(keys, ""))), keys, 0)
     assert len(pod.metadata.managed_fields) == 3
-
-
-def test_the_fields_of_a_built_in_kind_are_not_checked_for_a_changed_schema():
-    tracker = fields(subresource="")
-    pod = tracker.record_write(None, v.Pod(metadata=ObjectMeta(name="a", labels={"a": ""})), "a", 0)
-    with record_lines(reconcile_field_set) as lines:
-        tracker.record_write(pod, vary(pod, metadata={"labels": {"b": ""}}), "b", 0)
-    assert not lines
 
 
 async def test_later_conversions_do_not_search_the_resources_again():

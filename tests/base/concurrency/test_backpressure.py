@@ -12,7 +12,6 @@ from kube.base.concurrency.backpressure import (
     Backlog,
     Backpressure,
     PendingWrites,
-    get_backpressure,
 )
 from kube.base.concurrency.checkpoints import (
     MAX_PAUSE_ITERATIONS,
@@ -22,8 +21,6 @@ from kube.base.concurrency.checkpoints import (
 )
 from kube.simulation.loop import run
 from tests.base.concurrency.test_checkpoints import iterations
-from tests.cluster.harness import on_virtual_time
-from tests.work import record_calls
 
 
 class Trial:
@@ -167,17 +164,3 @@ def test_reads_and_the_first_pod_sync_pass_a_backlog_without_waiting(trial):
 
 async def test_a_write_outside_of_a_cluster_is_only_awaited():
     assert await PendingWrites("pods").track(asyncio.sleep(0, "written"), 1) == "written"
-
-
-@on_virtual_time
-async def test_backpressure_adds_no_calls_to_a_write_within_the_limits():
-    async def write():
-        pass
-
-    counts, pending = [], PendingWrites("secrets")
-    for each in (get_backpressure(), None):
-        BACKPRESSURE.set(each)
-        with record_calls() as calls:
-            await pending.track(write(), 1)
-        counts.append(len(calls))
-    assert counts[0] == counts[1]

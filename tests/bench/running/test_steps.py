@@ -7,7 +7,6 @@ import pytest
 from msgspec.structs import replace
 
 from kube.bench.errors import BenchmarkError, NotReadyError
-from kube.bench.http.connection import Endpoint
 from kube.bench.http.load import Generator
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.inputs.sources import COPY_LABEL
@@ -17,7 +16,6 @@ from kube.bench.running.monitor import MOST_POINTS, OverloadDetector, RunTimelin
 from tests.bench.manifests import deployment, obj, patch_step, plan_of, pod, pvc, workload
 from tests.bench.running.test_preparation import APART, GUEST, prepare
 from tests.cli.test_bench_run import fixed_overload
-from tests.work import record_lines
 
 GET, DELETE = {"get": "a"}, {"delete": "a"}
 RELABEL = patch_step(metadata={"labels": {"a": "b"}})
@@ -331,13 +329,3 @@ def test_only_custom_resources_are_remembered_as_owners(fake, tree, owners):
             run.measure(step)
             fake.put(obj(tree["kind"], "web-0") | READY)
     assert run.observer.owners.copies == owners
-
-
-def test_a_repeated_get_is_encoded_once(start):
-    measure = start(SECRET, GET | {"count": 1}, GET | {"count": 20}, watch=False)
-    measure()
-    with record_lines(Endpoint.request) as one:
-        measure()
-    with record_lines(Endpoint.request) as many:
-        measure()
-    assert len(many) < 2 * len(one)

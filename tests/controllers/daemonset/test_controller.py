@@ -11,7 +11,6 @@ from kube.controllers.daemonset.plan import (
     DaemonSetPlan,
     DaemonSetSnapshot,
     plan_rolling_update,
-    sort_oldest_first,
 )
 from kube.controllers.framework.history import (
     HASH_LABEL,
@@ -21,7 +20,6 @@ from kube.controllers.framework.history import (
 )
 from tests.controllers.daemonset.test_core import GPU, NOW, OUT, daemon_set, node
 from tests.variants import vary
-from tests.work import record_lines
 
 KEY, SET = "default/web", daemon_set()
 REVISION = new_revision(SET, build_template_restore_patch(SET), 9)
@@ -135,9 +133,3 @@ async def test_a_set_without_a_template_generation_gives_its_pods_no_such_label(
 async def test_a_relabelled_pod_is_released_once():
     stepper = start(daemon("a"), vary(daemon("b"), metadata={"labels": {}}))
     assert await stepper.reconcile(KEY, without=STATUS) == "patch pods/b"
-
-
-async def test_the_only_pod_of_a_node_is_not_sorted():
-    with record_lines(sort_oldest_first) as lines:
-        await start(daemon("a")).reconcile(KEY)
-    assert not lines

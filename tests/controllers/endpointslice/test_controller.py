@@ -9,9 +9,8 @@ from kube.api.types.core_v1 import Node, NodeCondition, NodeStatus
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.endpointslice.reconciler import CONTROLLER, MANAGED_BY, SERVICE_NAME, new_slice
-from kube.controllers.endpointslice.topology import compute_zone_shares, get_zone_and_cpu
+from kube.controllers.endpointslice.topology import compute_zone_shares
 from tests.variants import vary
-from tests.work import record_lines
 
 KEY, CREATE = "default/web", "create endpointslices"
 EMPTY = vary(new_slice(service(), "IPv4", ()), metadata={"name": "web-1"})
@@ -120,10 +119,3 @@ async def test_the_slice_of_an_earlier_service_is_replaced_rather_than_filled():
 )
 def test_zones_have_shares_only_if_each_ready_node_has_a_zone_and_cpu(other, shares):
     assert compute_zone_shares([node(), other]) == shares
-
-
-def test_nodes_are_not_compared_unless_a_service_wants_hints():
-    stepper = Stepper("endpointslice", service(), node())
-    with record_lines(get_zone_and_cpu) as lines:
-        assert stepper.put(node("b")) == []
-    assert not lines

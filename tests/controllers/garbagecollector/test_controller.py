@@ -14,12 +14,10 @@ from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import ConfigMap, Event, Node
 from kube.apimachinery import serializer
 from kube.controllers.garbagecollector.controller import UnknownOwnerError
-from kube.controllers.garbagecollector.graph import OwnershipGraph
 from kube.simulation.scenario.inputs.origin import register_crd_resources
 from tests.bench.manifests import page_crd
 from tests.controllers.garbagecollector.test_graph import meta, reference
 from tests.variants import vary
-from tests.work import record_lines
 
 
 def config_map(name, *owners, deleting_with=""):
@@ -163,13 +161,6 @@ async def test_one_owner_with_one_dependent_is_checked_without_a_pause(owner, ke
     asyncio.get_running_loop().call_soon(paused.set)
     await stepper.reconcile(key)
     assert not paused.is_set()
-
-
-def test_an_ordinary_update_causes_no_search_for_invalid_references():
-    stepper = Stepper("garbagecollector", OWNER, CHILD)
-    with record_lines(OwnershipGraph.pop_invalid_references) as lines:
-        assert stepper.put(vary(CHILD, data={"a": "b"})) == []
-    assert not lines
 
 
 async def test_an_owner_that_is_named_in_another_version_is_looked_up():

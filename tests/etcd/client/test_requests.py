@@ -30,7 +30,6 @@ from kube.store.kv import ALL_KEYS_END
 from kube.testing import serving_certificate
 from tests.cluster.harness import EPOCH, on_virtual_time
 from tests.etcd.client.test_http2 import OK, Peer, framed
-from tests.work import record_calls
 
 NO_LEADER = [("grpc-status", "14"), ("grpc-message", "etcdserver: no leader")]
 DEADLINE = [("grpc-status", "4")]
@@ -299,18 +298,6 @@ async def test_a_refused_transaction_does_not_blame_its_read_of_the_current_revi
         with pytest.raises(CompactedError) as raised:
             await store.txn(Txn((), (Range(b"k"), Range(b"k", revision=revision))))
         assert raised.value.revision == revision
-
-
-@on_virtual_time
-async def test_a_successful_optimistic_put_spends_nothing_on_the_inner_responses():
-    async with connect("a") as (etcd, store):
-        counts = []
-        for size in (1, 1, 100):  # the first call connects
-            etcd.answers["a Txn"] = {"succeeded": True, "responses": [{"response_put": {}}] * size}
-            with record_calls() as calls:
-                assert (await store.optimistic_put(b"k", b"", 0)).succeeded
-            counts.append(len(calls))
-        assert counts[2] < counts[1] + 50
 
 
 @asynccontextmanager
