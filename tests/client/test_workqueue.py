@@ -3,7 +3,6 @@ import math
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from prometheus_client.parser import text_string_to_metric_families
 
 from kube.base.metrics import Metrics
@@ -12,6 +11,7 @@ from kube.client.workqueue import (
     WorkQueue,
 )
 from tests.clock import FakeClock
+from tests.models import for_each_seed
 
 
 @pytest.fixture
@@ -32,89 +32,10 @@ def drain(queue):
     return items
 
 
-def test_items_come_out_in_the_order_in_which_they_were_added_and_once(queue):
-    for item in "abacb":
-        queue.add(item)
-    assert len(queue) == 3
-    assert drain(queue) == ["a", "b", "c"]
-    assert queue.get() is None
-
-
-def test_an_item_added_while_it_is_processed_waits_until_it_is_done(queue):
-    queue.add("a")
-    assert queue.get() == "a"
-    queue.add("a")
-    queue.add("a")
-    assert queue.get() is None
-    assert (len(queue), queue.depth) == (0, 1)
-    queue.done("a")
-    assert queue.get() == "a"
-    queue.done("a")
-    assert queue.get() is None
-
-
-def test_different_items_are_processed_at_a_time(queue):
-    queue.add("a")
-    queue.add("b")
-    assert (queue.get(), queue.get()) == ("a", "b")
-    queue.done("b")
-    queue.done("a")
-
-
 def test_done_without_get_is_an_error(queue):
     queue.add("a")
     with pytest.raises(KeyError):
         queue.done("a")
-
-
-def test_a_delayed_item_comes_when_its_time_has_come(queue, clock):
-    queue.add_after("late", 10)
-    queue.add_after("early", 5)
-    queue.add_after("now", 0)
-    assert drain(queue) == ["now"]
-    assert queue.seconds_until_ready() == 5
-    clock.advance(5)
-    assert queue.seconds_until_ready() == 0
-    assert drain(queue) == ["early"]
-    clock.advance(5)
-    queue.enqueue_due_items()
-    assert len(queue) == 1
-    assert drain(queue) == ["late"]
-    assert queue.seconds_until_ready() is None
-
-
-@pytest.mark.parametrize(
-    ("delays", "ready"),
-    [((10, 5), 5), ((5, 10), 5), ((10, 5, 7, 3, 9), 3)],
-    ids=["sooner", "later", "many"],
-)
-def test_of_several_delays_the_earliest_counts(queue, clock, delays, ready):
-    for delay in delays:
-        queue.add_after("a", delay)
-    assert queue.seconds_until_ready() == ready
-    clock.advance(ready)
-    assert drain(queue) == ["a"]
-    clock.advance(100)
-    assert drain(queue) == []
-    assert queue.seconds_until_ready() is None
-
-
-def test_adding_at_once_leaves_the_delayed_add_standing(queue, clock):
-    queue.add_after("a", 5)
-    queue.add("a")
-    assert drain(queue) == ["a"]
-    clock.advance(5)
-    assert drain(queue) == ["a"]
-
-
-def test_a_delayed_item_that_is_being_processed_is_processed_again(queue, clock):
-    queue.add("a")
-    queue.get()
-    queue.add_after("a", 5)
-    clock.advance(5)
-    assert queue.get() is None
-    queue.done("a")
-    assert drain(queue) == ["a"]
 
 
 def test_a_timer_that_rings_a_hair_too_soon_does_not_ring_in_vain(queue, clock):
@@ -267,68 +188,38 @@ def test_a_queue_without_a_name_reports_nothing(clock):
     assert metrics.render() == b""
 
 
-class Queue(RuleBasedStateMachine):
-    """The queue against client-go's contract: no added item is lost, and none is processed twice at a time."""
+@for_each_seed
+def test_keys_are_handed_out_once_and_in_the_order_in_which_they_became_ready(rng):
+    def mark(key):
+        if key not in dirty:
+            dirty.append(key)
 
-    items = st.sampled_from("abcd")
-
-    def __init__(self):
-        super().__init__()
-        self.clock = FakeClock()
-        self.queue = WorkQueue(self.clock.monotonic)
-        self.needs = {}  # items that were added since they were last handed out
-        self.times = {}  # when delayed items are due
-        self.working = {}
-
-    @rule(item=items)
-    def add(self, item):
-        self.queue.add(item)
-        self.needs[item] = True
-
-    @rule(item=items, seconds=st.sampled_from([0, 0.5, 1, 3]))
-    def add_after(self, item, seconds):
-        self.queue.add_after(item, seconds)
-        if seconds:
-            due = self.clock.monotonic() + seconds
-            self.times[item] = min(due, self.times.get(item, due))
-        else:
-            self.needs[item] = True
-
-    @rule(seconds=st.sampled_from([0.5, 1, 2]))
-    def advance(self, seconds):
-        self.clock.advance(seconds)
-        for item, due in list(self.times.items()):
-            if due <= self.clock.monotonic():
-                del self.times[item]
-                self.needs[item] = True
-
-    @rule()
-    def get(self):
-        item = self.queue.get()
-        could = [item for item in self.needs if item not in self.working]
-        if item is None:
-            assert not could
-        else:
-            assert item in could
-            del self.needs[item]
-            self.working[item] = True
-
-    @precondition(lambda self: self.working)
-    @rule(choice=st.integers(0, 9))
-    def done(self, choice):
-        item = list(self.working)[choice % len(self.working)]
-        self.queue.done(item)
-        del self.working[item]
-
-    @invariant()
-    def counts_agree(self):
-        self.queue.enqueue_due_items()
-        assert self.queue.depth == len(self.needs)
-        assert len(self.queue) == len([item for item in self.needs if item not in self.working])
-        ready = self.queue.seconds_until_ready()
-        assert (ready is None) == (not self.times)
-        if ready is not None:
-            assert ready == min(self.times.values()) - self.clock.monotonic()
-
-
-TestQueue = pytest.mark.long(Queue.TestCase)
+    clock = FakeClock()
+    queue = WorkQueue(clock.monotonic)
+    dirty, working, due = [], [], {}
+    for _ in range(300):
+        key = rng.choice("abcde")
+        match rng.choice(["add", "delay", "get", "done"]):
+            case "add":
+                queue.add_after(key, 0)
+                mark(key)
+            case "delay":
+                queue.add_after(key, seconds := rng.uniform(1, 9))
+                due[key] = min(due.get(key, math.inf), clock.monotonic() + seconds)
+            case "get":
+                clock.advance(rng.choice([0, 1, 3]))
+                for each in sorted(due, key=due.get):
+                    if due[each] <= clock.monotonic():
+                        del due[each]
+                        mark(each)
+                first = next((each for each in dirty if each not in working), None)
+                assert queue.get() == first
+                if first:
+                    dirty.remove(first)
+                    working.append(first)
+            case "done" if key in working:
+                queue.done(key)
+                working.remove(key)
+                dirty.sort(key=key.__eq__)  # a key that was added again goes to the end
+        assert (queue.depth, len(queue)) == (len(dirty), len(set(dirty) - set(working)))
+        assert queue.seconds_until_ready() == (min(due.values()) - clock.monotonic() if due else None)

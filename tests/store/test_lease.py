@@ -4,6 +4,7 @@ import pytest
 
 from kube.store.errors import LeaseExistsError, LeaseNotFoundError, LeaseTTLTooLargeError, StoreError
 from kube.store.lease import MAX_TTL, REVOKE_RETRY, Lessor, minimum_lease_ttl
+from tests.models import for_each_seed
 
 
 class Now:
@@ -40,76 +41,6 @@ def test_grants_that_are_refused(leader: Lessor, lease: int, ttl: int, error: ty
         leader.grant(lease, ttl)
 
 
-def test_a_short_ttl_is_raised_to_the_least_one(leader: Lessor) -> None:
-    assert leader.grant(1, 1).ttl == 2
-
-
-def test_a_lease_expires_after_its_ttl_and_not_before(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    leader.grant(2, 5)
-    now.seconds += 4.9
-    assert leader.collect_expired() == []
-    now.seconds += 0.1
-    assert leader.collect_expired() == [2]
-    leader.revoke(2)
-    now.seconds += 5
-    assert leader.collect_expired() == [1]
-
-
-def test_an_expired_lease_is_reported_again_until_it_is_revoked(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 5)
-    now.seconds += 5
-    assert leader.collect_expired() == [1]
-    assert leader.collect_expired() == []
-    now.seconds += REVOKE_RETRY
-    assert leader.collect_expired() == [1]
-    leader.revoke(1)
-    now.seconds += REVOKE_RETRY
-    assert leader.collect_expired() == []
-
-
-def test_a_renewed_lease_lives_on_by_its_ttl(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    for _ in range(5):
-        now.seconds += 9
-        assert leader.collect_expired() == []
-        assert leader.renew(1) == 10
-    assert leader.remaining_ttl(1) == 10
-    now.seconds += 10
-    assert leader.collect_expired() == [1]
-    with pytest.raises(LeaseNotFoundError):
-        leader.renew(1)
-
-
-def test_many_renewals_keep_one_entry_each(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    for _ in range(1000):
-        now.seconds += 1
-        leader.renew(1)
-        leader.collect_expired()
-    assert len(leader._due) == 1
-
-
-def test_a_follower_expires_nothing(now: Now) -> None:
-    lessor = Lessor(now)
-    lessor.grant(1, 5)
-    now.seconds += 1000
-    assert lessor.collect_expired() == []
-    assert lessor.remaining_ttl(1) == 5
-
-
-def test_a_new_leader_gives_every_lease_its_whole_ttl(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    now.seconds += 9
-    leader.demote()
-    now.seconds += 1000
-    assert leader.collect_expired() == []
-    leader.promote()
-    assert leader.remaining_ttl(1) == 10
-    now.seconds += 10
-    assert leader.collect_expired() == [1]
-
-
 def test_many_leases_that_expire_at_once_come_in_portions(leader: Lessor, now: Now) -> None:
     for lease in range(1, 26):
         leader.grant(lease, 5)
@@ -138,33 +69,9 @@ def test_leases_survive_a_snapshot_but_their_time_does_not(leader: Lessor, now: 
     assert not restored.primary
 
 
-def test_a_new_leader_gives_the_whole_ttl_and_an_elections_time(now: Now) -> None:
-    lessor = Lessor(now)
-    lessor.grant(1, 10)
-    lessor.promote(2.5)
-    lessor.grant(2, 10)
-    assert (lessor.remaining_ttl(1), lessor.remaining_ttl(2)) == (12.5, 10)
-    now.seconds += 5
-    assert lessor.renew(1) == 10
-    assert lessor.remaining_ttl(1) == 10
-    now.seconds += 5
-    assert lessor.collect_expired() == [2]
-
-
 @pytest.mark.parametrize(("election", "ttl"), [(0.2, 1), (1.0, 2), (1.4, 3), (5.0, 8)], ids=str)
 def test_a_lease_covers_an_election(election: float, ttl: int) -> None:
     assert minimum_lease_ttl(election) == ttl
-
-
-def test_a_new_lease_with_a_used_id_has_a_new_ttl(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    leader.revoke(1)
-    leader.grant(1, 30)
-    now.seconds += 10
-    assert leader.collect_expired() == []
-    now.seconds += 20
-    assert leader.collect_expired() == [1]
-    assert leader.collect_expired() == []
 
 
 def test_leases_that_are_gone_leave_nothing_behind(leader: Lessor, now: Now) -> None:
@@ -192,13 +99,39 @@ def test_the_earliest_is_first_also_after_those_that_are_gone_were_cleared_away(
     assert leader.collect_expired() == [3, 2]  # the first one still waits for its revocation
 
 
-def test_a_former_leader_does_not_know_the_remaining_time(leader: Lessor, now: Now) -> None:
-    leader.grant(1, 10)
-    now.seconds += 4
-    assert leader.remaining_ttl(1) == 6
-    leader.demote()
-    leader.grant(2, 10)
-    assert (leader.remaining_ttl(1), leader.remaining_ttl(2)) == (10, 10)
-    now.seconds += 100
-    assert leader.collect_expired() == []
-    assert (1 in leader, 3 in leader) == (True, False)
+@for_each_seed
+def test_only_a_leader_expires_leases_and_reports_them_until_they_are_revoked(rng) -> None:
+    now = Now()
+    lessor = Lessor(now, min_ttl=2)
+    ttls, ends, reports, is_leader = {}, {}, {}, False
+    for _ in range(400):
+        lease = rng.randint(1, 4)
+        match rng.choice(["grant", "renew", "wait"] * 4 + ["revoke", "revoke", "election"]):
+            case "grant" if lease not in ttls:
+                lessor.grant(lease, ttl := rng.choice([1, 5, 10]))
+                ttls[lease] = max(ttl, 2)
+                ends[lease] = reports[lease] = now.seconds + ttls[lease]
+            case "renew" if is_leader and ends.get(lease, 0) > now.seconds:
+                assert lessor.renew(lease) == ttls[lease]
+                ends[lease] = reports[lease] = now.seconds + ttls[lease]
+            case "renew" if is_leader:
+                with pytest.raises(LeaseNotFoundError):
+                    lessor.renew(lease)
+            case "revoke" if lease in ttls:
+                lessor.revoke(lease)
+                del ttls[lease], ends[lease], reports[lease]
+            case "election" if is_leader:
+                lessor.demote()
+                is_leader = False
+            case "election":
+                lessor.promote(0.5)
+                ends = {each: now.seconds + ttl + 0.5 for each, ttl in ttls.items()}
+                reports, is_leader = dict(ends), True
+        now.seconds += 0.5
+        expired = sorted(each for each in reports if is_leader and reports[each] <= now.seconds)
+        assert sorted(lessor.collect_expired()) == expired
+        reports |= dict.fromkeys(expired, now.seconds + REVOKE_RETRY)
+        assert (lease in lessor) == (lease in ttls)
+        for each, ttl in ttls.items():
+            assert lessor.remaining_ttl(each) == (max(0, ends[each] - now.seconds) if is_leader else ttl)
+            assert not is_leader or 0 < lessor.seconds_until_next_check() <= reports[each] - now.seconds

@@ -1,6 +1,7 @@
 """Locks and leases when keys disappear and requests fail."""
 
 import asyncio
+from functools import partial
 
 import pytest
 
@@ -8,6 +9,7 @@ from kube.store.errors import LeaseLostError, LockLostError, NoLeaderError, Requ
 from kube.store.locks import LockWaiterQueue
 from tests.cluster.harness import on_virtual_time, open_virtual_store
 from tests.logs import list_problems
+from tests.models import for_each_seed, now, respond_late
 
 
 def fail_with(error, delay=0):
@@ -66,16 +68,6 @@ async def test_a_grant_that_fails_after_a_cancellation_does_not_replace_that():
                 pass
 
 
-@pytest.mark.parametrize("delay", [0, 60], ids=["refused", "unanswered"])
-@on_virtual_time
-async def test_a_holder_that_cannot_renew_stops_within_nine_tenths_of_the_ttl(delay):
-    async with open_virtual_store() as store:
-        store.keep_alive = fail_with(NoLeaderError, delay)
-        with pytest.raises(LeaseLostError, match="could not be renewed"):
-            async with store.lease(10):
-                await asyncio.sleep(9.01)
-
-
 @on_virtual_time
 async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
     async def hold(iterations):
@@ -112,3 +104,47 @@ async def test_a_cancelled_grant_keeps_the_reason_of_its_cancellation():
         with pytest.raises(asyncio.CancelledError, match="the program ends"):
             async with store.lease():
                 pass
+
+
+@for_each_seed
+async def test_each_lock_goes_to_its_waiters_in_order_unless_they_have_given_up(rng):
+    async def hold(name, limit, seconds):
+        try:
+            async with store.lock(name, ttl=3, timeout=limit):
+                return await asyncio.sleep(seconds, now())
+        except TimeoutError:
+            return None
+
+    async with open_virtual_store() as store:
+        store.keep_alive = respond_late(store.keep_alive, rng.random)
+        free_at, tasks, expected = {"a": 0, "ab": 0}, [], []
+        for name in rng.choices(list(free_at), k=10):
+            limit, seconds = rng.choice([2.5, 100]), rng.choice([1, 5])
+            tasks.append(asyncio.create_task(hold(name, limit, seconds)))
+            start = max(now(), free_at[name])
+            if start < now() + limit:
+                expected.append(start)
+                free_at[name] = start + seconds
+            else:
+                expected.append(None)
+            await asyncio.sleep(1)
+        assert await asyncio.gather(*tasks) == pytest.approx(expected, abs=0.1)
+        assert not await store.leases()
+
+
+@for_each_seed
+async def test_a_holder_stops_nine_tenths_of_the_ttl_after_it_sent_its_last_successful_request(rng):
+    async def send(request, *arguments):
+        if len(sent) == successes:
+            await fail_with(NoLeaderError, failure_delay)()
+        sent.append(now())
+        return await respond_late(request, lambda: rng.uniform(1, 4))(*arguments)
+
+    sent, successes, failure_delay = [], rng.randint(1, 3), rng.choice([0, 60])
+    async with open_virtual_store() as store:
+        store.grant, store.keep_alive = partial(send, store.grant), partial(send, store.keep_alive)
+        with pytest.raises(LeaseLostError, match="could not be renewed"):
+            async with store.lease(10):
+                await asyncio.sleep(100)
+        assert len(sent) == successes
+        assert 8.89 < now() - sent[-1] < 9.01

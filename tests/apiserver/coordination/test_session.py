@@ -5,9 +5,12 @@ import asyncio
 import pytest
 
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.base.clock import SystemClock
 from kube.store.errors import NoLeaderError
 from kube.store.kv import Store
 from tests.clock import FakeClock
+from tests.cluster.harness import open_virtual_store
+from tests.models import for_each_seed, respond_late
 from tests.store.waiting import until
 
 
@@ -17,39 +20,6 @@ async def session(store: Store, clock: FakeClock):
     await session.start()
     yield session
     await session.aclose()
-
-
-async def held(store: Store, key: bytes) -> bool:
-    return bool((await store.range(key)).kvs)
-
-
-async def test_a_key_goes_with_its_session(store, clock):
-    session = KeepAliveLeaseSession(store, clock)
-    await session.start()
-    await session.put_key(b"one", b"")
-    await session.put_key(b"two", b"")
-    await session.delete_key(b"one")
-    assert not await held(store, b"one")
-    await session.aclose()
-    assert not await held(store, b"two")
-    assert await store.leases() == ()
-
-
-async def test_a_lease_that_ran_out_is_replaced_and_its_keys_are_back(store, clock, session):
-    """As after a pause of the process or the store."""
-    await session.put_key(b"key", b"value")
-    [lease] = await store.leases()
-    await store.revoke(lease)
-    assert not await held(store, b"key")
-    clock.advance(5)
-    async with asyncio.timeout(10):
-        while not await held(store, b"key"):  # noqa: ASYNC110  # there is no event for it
-            await asyncio.sleep(0)
-    [other] = await store.leases()
-    assert other != lease
-    await store.revoke(other)
-    await session.put_key(b"key", b"another")
-    assert (await store.range(b"key")).kvs[0].value == b"another"
 
 
 async def test_a_store_that_is_away_is_asked_again(store, clock, session, monkeypatch):
@@ -67,3 +37,27 @@ async def test_a_store_that_is_away_is_asked_again(store, clock, session, monkey
         clock.advance(5)
         await until(lambda count=count: len(asked) == count)
     assert len(set(asked)) == 1
+
+
+@for_each_seed
+async def test_the_keys_last_as_long_as_the_session_and_return_after_the_loss_of_its_lease(rng):
+    async with open_virtual_store() as store:
+        store.keep_alive = respond_late(store.keep_alive, rng.random)
+        session, expected = KeepAliveLeaseSession(store, SystemClock()), {}
+        await session.start()
+        for key in rng.choices([b"a", b"b", b"c"], k=15):
+            [lease] = await store.leases()
+            if is_lost := rng.random() < 0.3:
+                await store.revoke(lease)
+            if rng.random() < 0.6:
+                expected[key] = rng.randbytes(2)
+                await session.put_key(key, expected[key])
+            else:
+                expected.pop(key, None)
+                await session.delete_key(key)
+                await asyncio.sleep(6)
+            assert {each.key: each.value for each in (await store.range(b"a", b"z")).kvs} == expected
+            assert (lease not in await store.leases()) == is_lost
+        await session.aclose()
+        assert not await store.leases()
+        assert not (await store.range(b"a", b"z")).kvs

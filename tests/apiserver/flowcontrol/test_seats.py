@@ -6,6 +6,7 @@ from kube.api.types import flowcontrol_v1 as v1
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.flowcontrol.fair_queue import FairQueue, shuffle_shard
 from kube.apiserver.flowcontrol.seats import SERVER_SEATS, SeatAllocator
+from tests.models import for_each_seed
 
 
 def level(name, shares, lendable=0, borrowing=None, queues=8):
@@ -75,21 +76,6 @@ async def test_a_flow_with_many_requests_gets_no_more_time_than_another():
     assert queue.waiting == len(many) - 5
 
 
-async def test_slow_requests_count_more():
-    queue = FairQueue(queues=64, hand=1, length=50)
-    for _ in range(10):
-        queue.add("slow")
-        queue.add("quick")
-    slow = shuffle_shard("slow", 64, 1)[0]
-    served = {True: 0, False: 0}
-    for _ in range(12):
-        waiter = queue.pop_next()
-        is_slow = waiter.queue is queue._queues.get(slow)
-        served[is_slow] += 1
-        waiter.record_duration(0.03 if is_slow else 0.01)
-    assert served[False] >= 2 * served[True]
-
-
 async def test_a_full_queue_takes_no_request():
     queue = FairQueue(queues=8, hand=2, length=3)
     assert [queue.add("flow") is not None for _ in range(7)] == [True] * 6 + [False]
@@ -100,3 +86,22 @@ def test_a_hand_has_different_queues(queues, hand):
     found = shuffle_shard("flow", queues, hand)
     assert len(set(found)) == hand
     assert set(found) <= set(range(queues))
+
+
+@for_each_seed
+async def test_the_oldest_request_of_the_flow_that_has_used_the_least_time_is_next(rng):
+    queue = FairQueue(queues=1024, hand=1, length=100)
+    waiting, used, last_served = {}, {}, 0
+    for flow in rng.choices("aabc", k=150):
+        if not used or rng.random() < 0.55:
+            waiting.setdefault(flow, []).append(queue.add(flow))
+            used.setdefault(flow, last_served)
+            continue
+        first = min(used, key=used.get)
+        request = queue.pop_next()
+        assert request is waiting[first].pop(0)
+        request.record_duration(seconds := rng.random())
+        last_served = used[first]
+        used[first] += seconds
+        if not waiting[first]:
+            del used[first]

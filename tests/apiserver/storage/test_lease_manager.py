@@ -5,9 +5,11 @@ import asyncio
 import pytest
 
 from kube.apiserver.storage.lease_manager import MAX_OBJECTS, LeaseManager
+from kube.base.clock import SystemClock
 from kube.store.errors import LeaseNotFoundError, RequestTimeoutError
 from kube.store.kv import LeaseGrant, LeaseStatus
 from tests.clock import FakeClock
+from tests.models import for_each_seed, now, respond_late
 
 
 class Leases:
@@ -40,31 +42,6 @@ def leases():
 @pytest.fixture
 def clock():
     return FakeClock()
-
-
-async def test_objects_of_one_minute_share_a_lease_that_outlives_them(leases, clock):
-    manager = LeaseManager(leases, clock)
-    ids = []
-    for _ in range(3):
-        ids.append(await manager.get_lease(3600))
-        clock.advance(25)
-    assert ids == [1, 1, 1]
-    assert leases.granted == [3660]
-
-
-@pytest.mark.parametrize(("seconds", "same"), [(59, True), (61, False)])
-async def test_a_lease_that_ends_too_soon_is_not_used_again(leases, clock, seconds, same):
-    manager = LeaseManager(leases, clock)
-    first = await manager.get_lease(3600)
-    clock.advance(seconds)
-    assert (await manager.get_lease(3600) == first) is same
-
-
-async def test_a_lease_that_ends_too_late_is_not_used_for_shorter_lives(leases, clock):
-    manager = LeaseManager(leases, clock)
-    await manager.get_lease(3600)
-    await manager.get_lease(60)
-    assert leases.granted == [3660, 63]
 
 
 async def test_a_lease_takes_a_thousand_objects(leases, clock):
@@ -118,3 +95,17 @@ class TestRoom:
         monkeypatch.setattr(leases, "revoke", refuse)
         await write(6 * MAX_OBJECTS)
         assert len(leases.keys) == 6
+
+
+@for_each_seed
+async def test_objects_share_the_newest_lease_if_it_outlives_them_by_at_most_a_twentieth_or_a_minute(rng):
+    leases, granted, end = Leases(), [], 0
+    leases.grant = respond_late(leases.grant, lambda: rng.choice([0, 20]))
+    manager = LeaseManager(leases, SystemClock())
+    for ttl, extra in rng.choices([(3600, 60), (600, 30)], [4, 1], k=50):
+        if not 0 <= end - now() - ttl <= extra:
+            granted.append(ttl + extra)
+            end = now() + ttl + extra
+        assert await manager.get_lease(ttl) == len(granted)
+        await asyncio.sleep(rng.randrange(30))
+    assert leases.granted == granted

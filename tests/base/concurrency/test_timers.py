@@ -1,50 +1,18 @@
 import asyncio
 
+import pytest
+
 from kube.base.cause import CURRENT, CauseFactory, because
-from kube.base.clock import SystemClock
+from kube.base.clock import AdvanceableClock, SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import TimerScheduler
 from tests.clock import FakeClock
+from tests.models import for_each_seed, now
 
 
 async def settle():
     for _ in range(10):
         await asyncio.sleep(0)
-
-
-async def test_calls_are_made_in_the_order_of_their_deadlines_then_of_their_arming():
-    clock = FakeClock()
-    async with TaskOwner("t") as owner:
-        timers = TimerScheduler(clock, owner)
-        log = []
-        for seconds, name in ((3, "c"), (1, "a"), (2, "b1"), (2, "b2"), (5, "never")):
-            timers.call_later(seconds, log.append, name)
-        await settle()
-        clock.advance(1)
-        await settle()
-        assert log == ["a"]
-        clock.advance(2)
-        await settle()
-        assert log == ["a", "b1", "b2", "c"]
-        assert len(timers) == 1
-
-
-async def test_a_cancelled_timer_does_not_ring():
-    clock = FakeClock()
-    async with TaskOwner("t") as owner:
-        timers = TimerScheduler(clock, owner)
-        log = []
-        timer = timers.call_later(1, log.append, "no")
-        timers.call_later(2, log.append, "yes")
-        await settle()
-        timer.cancel()
-        timer.cancel()
-        assert not timer.active
-        assert len(timers) == 1
-        clock.advance(2)
-        await settle()
-        assert log == ["yes"]
-        assert len(timers) == 0
 
 
 async def test_many_cancelled_timers_do_not_stay():
@@ -57,20 +25,6 @@ async def test_many_cancelled_timers_do_not_stay():
         assert len(timers) == 1
         assert len(timers._heap) < 200
         assert kept.active
-
-
-async def test_an_earlier_timer_wakes_the_sleeper():
-    clock = FakeClock()
-    async with TaskOwner("t") as owner:
-        timers = TimerScheduler(clock, owner)
-        log = []
-        timers.call_later(100, log.append, "late")
-        await settle()
-        timers.call_later(1, log.append, "early")
-        await settle()
-        clock.advance(1)
-        await settle()
-        assert log == ["early"]
 
 
 async def test_calls_that_rearm_themselves_at_once_leave_the_loop_its_turns():
@@ -124,20 +78,6 @@ async def test_a_call_has_the_cause_of_whoever_armed_it():
         assert seen == [None, cause]
 
 
-async def test_it_can_be_armed_again_after_all_have_rung():
-    clock = FakeClock()
-    async with TaskOwner("t") as owner:
-        timers = TimerScheduler(clock, owner)
-        log = []
-        for number in range(3):
-            timers.call_later(1, log.append, number)
-            await settle()
-            clock.advance(1)
-            await settle()
-        assert log == [0, 1, 2]
-        assert len(owner) == 0
-
-
 async def test_a_turn_comes_at_its_moment_or_up_to_a_period_later_for_all_together():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
@@ -154,3 +94,42 @@ async def test_a_turn_comes_at_its_moment_or_up_to_a_period_later_for_all_togeth
         await settle()
         assert third.result() == 9.0, "so that no heartbeat makes up for turns that a stall has cost"
         assert len(timers) == 0
+
+
+@pytest.mark.parametrize("source", ["scheduler", "advanceable clock", "virtual loop"])
+@for_each_seed
+async def test_timers_fire_at_their_deadlines_and_then_in_the_order_of_their_creation(rng, source):
+    async with TaskOwner("t") as owner:
+        timers = {
+            "scheduler": TimerScheduler(SystemClock(), owner),
+            "advanceable clock": AdvanceableClock(),
+            "virtual loop": asyncio.get_running_loop(),
+        }[source]
+        fired, expected = [], []
+        for number in range(40):
+            # So many cancellations make the heap shrink while other timers wait.
+            cancelled = [timers.call_later(rng.uniform(5, 99), lambda: fired.append(None)) for _ in range(12)]
+            seconds = rng.choice([0, 1, 2, 2, 9, 30])
+            timers.call_later(seconds, lambda number=number: fired.append((now(), number)))
+            expected.append((now() + seconds, number))
+            await asyncio.sleep(rng.choice([0, 0, 1]))
+            for timer in cancelled * 2:
+                timer.cancel()
+            await asyncio.sleep(rng.choice([0] * 15 + [100]))
+        await asyncio.sleep(100)
+        assert fired == sorted(expected)
+        assert len(owner) == 0
+
+
+@for_each_seed
+async def test_a_jump_of_the_clock_fires_the_due_timers_in_order_and_brings_the_others_closer(rng):
+    clock, fired = AdvanceableClock(), []
+    deadlines = rng.sample(range(1, 60), 20)
+    for each in deadlines:
+        clock.call_at(each, lambda each=each: fired.append((each, clock.monotonic())))
+    async with clock.suspend_timers():
+        assert clock.seconds_until_next_timer() == min(deadlines)
+        clock.ahead += 30
+        clock.run_due_timers()
+    await clock.sleep(30)
+    assert fired == [(each, max(each, 30)) for each in sorted(deadlines)]

@@ -4,6 +4,7 @@ import asyncio
 
 from kube.client.http.limiter import MAX_SIMILAR_REQUESTS, RESERVE, RequestLimiter
 from kube.simulation.loop import run
+from tests.models import for_each_seed
 
 
 def test_requests_that_wait_for_a_call_through_the_same_client_all_finish():
@@ -43,3 +44,20 @@ def test_a_silent_server_gets_a_bounded_number_of_requests_and_cancelling_frees_
             await asyncio.wait(tasks)
 
     run(main())
+
+
+@for_each_seed
+async def test_flows_take_turns_and_each_keeps_its_order(rng):
+    async def send(flow, number):
+        async with limiter.slot(flow):
+            started.append(number)
+            await asyncio.sleep(rng.uniform(0.1, 0.9))
+
+    limiter, started = RequestLimiter(2), []
+    flows = rng.choices("aaabbc", k=20)
+    await asyncio.gather(*(send(flow, number) for number, flow in enumerate(flows)))
+    turns = {
+        number: (flows[2:number].count(flows[number]), flows.index(flows[number], 2))
+        for number in range(2, 20)
+    }
+    assert started == [0, 1, *sorted(turns, key=turns.get)]

@@ -1,12 +1,10 @@
 """At most one of the candidates for a Lease leads."""
 
 import asyncio
-import random
+from contextlib import aclosing
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 from memory_api import MemoryApi
 from msgspec.structs import replace
 
@@ -15,11 +13,13 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock
+from kube.base.clock import Clock, LoopClock
 from kube.client.leaderelection.candidate import ElectionConfig, LeaseCandidateState
 from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
 from kube.sdk.client import Client
 from tests.clock import FakeClock
+from tests.leftovers import leaving_nothing
+from tests.models import for_each_seed, now, respond_late
 
 
 @pytest.mark.parametrize(
@@ -92,6 +92,7 @@ class Skewed:
 class World:
     def __init__(self):
         self.api = MemoryApi()
+        self.transport = self.api.transport()
         self.clock = FakeClock()
         self.leading: list[str] = []
         self.log: list[str] = []
@@ -106,7 +107,7 @@ class World:
         **options: Any,
     ) -> LeaderElector:
         elector = LeaderElector(
-            Client(self.api.transport(), resources=self.api.resources),
+            Client(self.transport, resources=self.api.resources),
             clock or self.clock,
             SeededRandom(seed),
             name="scheduler",
@@ -135,6 +136,12 @@ class World:
             self.clock.advance(step)
             await settle()
 
+    async def aclose(self) -> None:
+        for task in self.tasks.values():
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+        assert not self.api.watchers
+
     def lease(self) -> LeaseSpec:
         [found] = self.api.objects.values()
         assert (found.metadata.namespace, found.metadata.name) == ("kube-system", "scheduler")
@@ -143,11 +150,8 @@ class World:
 
 @pytest.fixture
 async def world():
-    made = World()
-    yield made
-    for task in made.tasks.values():
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+    async with leaving_nothing(), aclosing(World()) as made:
+        yield made
 
 
 async def test_the_first_candidate_leads_and_renews(world):
@@ -359,30 +363,36 @@ async def test_new_leaders_are_reported_once(world):
     await asyncio.gather(task, return_exceptions=True)
 
 
-@given(seed=st.integers(0, 2**32))
-@settings(max_examples=15, deadline=None)
-def test_never_two_lead_at_once_whatever_fails(seed):
-    async def scenario() -> None:
-        chance = random.Random(seed)
-        world = World()
-        for name in "abc":
-            world.run(name, chance.getrandbits(32), ElectionConfig(release_on_cancel=chance.random() < 0.5))
-        elected: dict[str, None] = {}
-        for _ in range(120):
-            if chance.random() < 0.1:
-                verb = chance.choice(["get", "update", "create"])
-                world.api.fail(verb, errors.internal_error("x"), times=chance.randrange(1, 6))
-            if chance.random() < 0.03:
-                name = chance.choice(sorted(world.tasks))
-                world.tasks[name].cancel()
-                await asyncio.gather(world.tasks[name], return_exceptions=True)
-                world.run(name, chance.getrandbits(32))
-            await world.pass_(0.5)
-            assert len(world.leading) <= 1
-            elected.update(dict.fromkeys(world.leading))
-        assert elected
-        for task in world.tasks.values():
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+@for_each_seed
+async def test_one_candidate_leads_and_only_for_ten_seconds_after_it_sent_its_last_successful_write(rng):
+    async def call_slowly(request):
+        sent = now()
+        if rng.random() < 0.1:
+            raise errors.internal_error("x")
+        response = await respond_late(call, lambda: rng.uniform(0, rng.choice([1, 1, 9])))(request)
+        if request.verb != "get":
+            leads_until[response.spec.holder_identity] = sent + 10
+        return response
 
-    asyncio.run(scenario())
+    def start(name):
+        electors[name] = world.run(
+            name, rng.getrandbits(32), ElectionConfig(release_on_cancel=rng.random() < 0.5)
+        )
+
+    world, electors, leads_until = World(), {}, {}
+    world.clock = LoopClock(0)
+    call, world.transport.call = world.transport.call, call_slowly
+    for name in "abc":
+        start(name)
+    for name in rng.choices("abc", k=300):
+        await asyncio.sleep(rng.random())
+        assert len(world.leading) <= 1
+        for leader in world.leading:
+            assert now() < leads_until[leader]
+            assert electors[leader].holds_valid_lease
+        if world.tasks[name].done():
+            start(name)
+        elif rng.random() < 0.03:
+            world.tasks[name].cancel()
+    assert world.log
+    await world.aclose()

@@ -1,7 +1,6 @@
+from types import SimpleNamespace
+
 import pytest
-from hypothesis import settings
-from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 from msgspec.structs import replace
 from scheduler_objects import pod
 
@@ -19,6 +18,7 @@ from kube.scheduler.plugins.queue_sort import PrioritySort
 from kube.scheduler.plugins.scheduling_gates import SchedulingGates
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import MAX_EARLY_REJECTIONS, SchedulingQueue
+from tests.models import for_each_seed
 
 ROOM = frozenset({"Room"})
 HINTS = {
@@ -42,28 +42,6 @@ def drain(queue, now=0.0):
     while (queued := queue.pop(now)) is not None:
         names.append(queued.pod.metadata.name)
     return names
-
-
-def test_higher_priority_first_and_then_the_longer_wait(queue):
-    for now, name, priority in ((0, "old", 0), (1, "new", None), (2, "urgent", 10), (3, "lowest", -5)):
-        queue.add(pod(name, priority=priority), now)
-    assert drain(queue) == ["urgent", "old", "new", "lowest"]
-
-
-@pytest.mark.parametrize(
-    ("attempts", "seconds"), [(1, 1.0), (2, 2.0), (3, 4.0), (4, 8.0), (5, 10.0), (60, 10.0)]
-)
-def test_after_an_error_back_off_doubles_to_ten_seconds(queue, attempts, seconds):
-    queue.add(pod(), 0.0)
-    now = 0.0
-    for _ in range(attempts):
-        queued = queue.pop(now)
-        queue.add_unschedulable(queued, frozenset(), now)
-        ended = now + seconds
-        now += 100.0
-    assert queue.next_deadline() == ended
-    assert queue.pop(ended - 0.001) is None
-    assert queue.pop(ended) is queued
 
 
 def test_only_what_a_hint_says_queues_an_unschedulable_pod(queue):
@@ -111,14 +89,6 @@ def test_after_many_rejections_an_idle_scheduler_waits_for_the_next_event_or_the
         assert reject_all(0.1) == MAX_EARLY_REJECTIONS
     assert queue.counts[SubQueueName.BACKOFF] == MAX_EARLY_REJECTIONS
     assert reject_all(20.0) == MAX_EARLY_REJECTIONS
-
-
-def test_after_five_minutes_an_unschedulable_pod_is_tried_anyway(queue):
-    queue.add(pod("a"), 0.0)
-    queue.add_unschedulable(queue.pop(0.0), ROOM, 0.0)
-    assert queue.next_deadline() == 300.0
-    assert queue.flush_unschedulable(300.0) == 0
-    assert queue.flush_unschedulable(300.1) == 1
 
 
 def test_a_gated_pod_moves_only_when_its_gates_are_gone(queue):
@@ -197,71 +167,54 @@ def test_a_pod_that_was_deleted_while_it_was_tried_does_not_come_back(queue):
     assert sum(queue.counts.values()) == 0
 
 
-class Model(RuleBasedStateMachine):
-    """No pod is lost or in two parts of the queue, and the pods that can be popped match the parts."""
+@for_each_seed
+def test_pods_are_tried_by_priority_and_age_once_their_back_off_or_five_minutes_have_passed(rng):
+    def select(*places):
+        return [each for each in pods.values() if each.place in places]
 
-    def __init__(self):
-        super().__init__()
-        self.queue = SchedulingQueue(PrioritySort().sort_key, gates, {"default-scheduler": HINTS})
-        self.now = 0.0
-        self.waiting = {}
-        self.flying = []
-
-    @rule(priority=st.integers(0, 3), gated=st.booleans())
-    def add(self, priority, gated):
-        gates = (PodSchedulingGate(name="g"),) if gated else ()
-        new = pod(f"p{len(self.waiting)}", priority=priority, scheduling_gates=gates)
-        self.waiting[new.metadata.uid] = new
-        self.queue.add(new, self.now)
-
-    @rule(seconds=st.sampled_from([0.1, 1.0, 5.0, 301.0]))
-    def advance(self, seconds):
-        self.now += seconds
-        self.queue.flush_unschedulable(self.now)
-
-    @rule()
-    def pop(self):
-        self.queue.flush_backoff(self.now)
-        active = [
-            q
-            for uid in self.waiting
-            if (q := self.queue.get(uid)) is not None and q.place is SubQueueName.ACTIVE
-        ]
-        queued = self.queue.pop(self.now)
-        if active:
-            assert queued is not None
-            best = min((-(q.pod.spec.priority or 0), q.timestamp) for q in active)
-            assert (-(queued.pod.spec.priority or 0), queued.timestamp) == best
-        if queued is not None:
-            assert not queued.pod.spec.scheduling_gates
-            self.flying.append(queued)
-
-    @precondition(lambda self: self.flying)
-    @rule(rejectors=st.sampled_from([frozenset(), ROOM, frozenset({"Any"}), frozenset({"Room", "Any"})]))
-    def fail(self, rejectors):
-        self.queue.add_unschedulable(self.flying.pop(), rejectors, self.now)
-
-    @precondition(lambda self: self.waiting)
-    @rule(data=st.data())
-    def delete(self, data):
-        uid = data.draw(st.sampled_from(sorted(self.waiting)))
-        del self.waiting[uid]
-        self.queue.delete(uid)
-
-    @rule(event=st.sampled_from([NODE_ADD, ASSIGNED_POD_DELETE]), name=st.sampled_from(["p0", "p1"]))
-    def move(self, event, name):
-        self.queue.requeue_pods_for_event(event, None, name, self.now)
-
-    @invariant()
-    def nothing_is_lost(self):
-        assert len(self.queue) == len(self.waiting)
-        places = [self.queue.get(uid).place for uid in self.waiting]
-        assert {p: n for p, n in self.queue.counts.items() if n} == {p: places.count(p) for p in set(places)}
-        for queued in self.flying:
-            uid = queued.pod.metadata.uid
-            if self.queue.get(uid) is queued:
-                assert queued.place is SubQueueName.IN_FLIGHT
+    queue = SchedulingQueue(PrioritySort().sort_key, gates, {"default-scheduler": HINTS})
+    pods, now = {}, 0
+    for name in rng.choices("abcde", k=400):
+        now += rng.random() * rng.choice([0.5] * 30 + [10, 400])
+        known = pods.get(name)
+        if known is None:
+            new = pod(name, priority=rng.choice([None, 0, 5, -5]))
+            queue.add(new, now)
+            pods[name] = SimpleNamespace(pod=new, place="active", since=now, errors=0, rejections=0)
+        elif rng.random() < 0.03:
+            queue.delete(pods.pop(name).pod.metadata.uid)
+        elif known.place == "in flight":
+            is_error = rng.random() < 0.5
+            queue.add_unschedulable(queue.get(known.pod.metadata.uid), frozenset() if is_error else ROOM, now)
+            known.errors = known.errors + 1 if is_error else 0
+            known.rejections += not is_error
+            known.place = "failed" if is_error else "unschedulable"
+            known.since, known.end = now, now + min(2 ** ((known.errors or known.rejections) - 1), 10)
+        elif known.place == "unschedulable":
+            assert queue.requeue_pods_for_event(NODE_ADD, None, name, now) == 1
+            known.place = "rejected"
+        queue.flush_unschedulable(now)
+        queue.flush_backoff(now)
+        deadlines = []
+        for each in select("failed", "rejected", "unschedulable"):
+            deadline = each.since + 300 if each.place == "unschedulable" else each.end
+            if deadline <= now:
+                each.place = "active"
+            else:
+                deadlines.append(deadline)
+        assert queue.next_deadline() == min(deadlines, default=None)
+        assert not list(queue.find_inconsistencies())
+        order = sorted(select("active"), key=lambda each: (-(each.pod.spec.priority or 0), each.since))
+        order += sorted(select("rejected"), key=lambda each: each.end)
+        if not order:
+            assert queue.pop(now) is None
+        elif rng.random() < 0.4:
+            assert queue.pop(now).pod is order[0].pod
+            order[0].place = "in flight"
 
 
-Model.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)
-TestModel = Model.TestCase
+def test_a_pod_can_be_popped_at_the_very_end_of_its_back_off(queue):
+    queue.add(pod(), 0.0)
+    queue.add_unschedulable(queue.pop(0.0), frozenset(), 0.0)
+    assert queue.pop(0.999) is None
+    assert queue.pop(1.0)

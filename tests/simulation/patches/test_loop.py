@@ -9,7 +9,7 @@ import pytest
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.patches.loop import PatchedLoop
-from tests.simulation.patches.runs import simulate, simulation
+from tests.simulation.patches.runs import Container, simulate, simulation
 
 
 @pytest.mark.parametrize(
@@ -139,3 +139,17 @@ def test_closing_the_loop_cancels_a_containers_callback_that_was_about_to_contin
         loop.call_later(1, loop.call_soon, loop.stop)
         loop.run_forever()
     assert steps == ["cancelled"]
+
+
+@simulation
+async def test_callbacks_that_become_due_during_a_blocking_call_run_afterwards_in_order():
+    async def main():
+        for seconds in random.sample(range(1, 9), 8):
+            asyncio.get_running_loop().call_later(seconds, fired.append, seconds)
+        time.sleep(5.5)  # blocking is the subject
+        assert not fired
+        await asyncio.sleep(5)
+
+    fired = []
+    await Container(main)
+    assert fired == list(range(1, 9))

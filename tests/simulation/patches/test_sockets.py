@@ -251,3 +251,20 @@ async def test_a_dropped_socket_is_closed_unless_code_outside_the_run_frees_it(s
             del client
         with server.accept()[0] as peer:
             assert bool(select.select([peer], [], [], 1)[0]) == is_noticed
+
+
+@needs.socket_descriptors
+@simulation
+async def test_each_way_to_wait_for_a_silent_socket_takes_its_timeout_in_its_own_unit():
+    with connect_pair() as (client, _), selectors.DefaultSelector() as selector:
+        selector.register(client, selectors.EVENT_READ)
+        poll = select.poll()
+        poll.register(client, select.POLLIN)
+        for wait in (
+            lambda: poll.poll(1500),
+            lambda: selector.select(1.5),
+            lambda: select.select([client], [], [], 1.5),
+        ):
+            start = time.monotonic()
+            assert not any(wait())
+            assert time.monotonic() - start == pytest.approx(1.5, abs=0.01)
