@@ -1,9 +1,10 @@
 """Scripted logs, exec and attach for simulated containers."""
 
 import asyncio
+import sys
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
@@ -16,6 +17,15 @@ if TYPE_CHECKING:
 else:
     scripted_commands = LazyModule("kube.cri.simulated.scripted_commands")
     scripted_log = LazyModule("kube.cri.simulated.scripted_log")
+
+_ARCHIVE_SCRIPT: Final = """
+import sys, tarfile
+try:
+    with tarfile.open(fileobj=sys.stdout.buffer, mode="w|") as archive:
+        archive.add(*sys.argv[1:])
+except OSError as error:
+    sys.exit(f"tar: {sys.argv[2]}: {error.strerror}")
+"""
 
 
 class SimulatedStreams:
@@ -47,11 +57,16 @@ class SimulatedStreams:
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         container = self._runtime.get_container(container_id)
         if container.program is not None and container.program.execute is not None:
-            if terminal.has_stdin:
+            if terminal.has_stdin and terminal.is_tty:
                 raise RuntimeServiceError(
-                    "a host image on a simulated node takes no input: leave out -i and -t"
+                    "a host image on a simulated node has no terminal: leave out -t, or use --runtime process"
                 )
-            return await container.program.execute(command, partial(_copy_to_terminal, terminal))
+            read = terminal.read if terminal.has_stdin else None
+            return await container.program.execute(
+                _adapt_kubectl_cp(command),
+                read,
+                lambda data, stream: terminal.write(data, error=stream == "stderr"),
+            )
         answers = container.behaviour.exec
         return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
 
@@ -73,6 +88,9 @@ class SimulatedStreams:
             number += 1
 
 
-async def _copy_to_terminal(terminal: Terminal, reader: asyncio.StreamReader, stream: str) -> None:
-    while data := await reader.read(1 << 16):
-        await terminal.write(data, error=stream == "stderr")
+def _adapt_kubectl_cp(command: Sequence[str]) -> Sequence[str]:
+    """A mount path is rewritten to the volume's directory, but kubectl expects the original one in the archive."""
+    match command:
+        case ["tar", "cf", "-", path] if path.startswith("/") and not getattr(sys, "frozen", False):
+            return sys.executable, "-I", "-S", "-c", _ARCHIVE_SCRIPT, path, path.lstrip("/")
+    return command
