@@ -9,7 +9,8 @@ import errno
 import socket
 import ssl
 import weakref
-from collections.abc import Callable
+from asyncio.selector_events import BaseSelectorEventLoop
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -263,6 +264,25 @@ class ConnectionAcceptor:
         if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
             self._last_warned[what] = now
             log.warning(what, **fields)
+
+
+async def close_servers(servers: Sequence[asyncio.Server]) -> None:
+    """Stops listening, and returns when each accepted plain connection has reached its protocol.
+
+    ``Server.close`` alone abandons a connection that was accepted in the same iteration.
+    """
+    loop = asyncio.get_running_loop()
+    try:
+        if isinstance(loop, BaseSelectorEventLoop):
+            for server in servers:
+                for listener in server.sockets:
+                    loop.remove_reader(listener.fileno())
+            await asyncio.sleep(0)
+    finally:
+        for server in servers:
+            server.close()
+    for _ in range(PLAIN_CONNECT_ITERATIONS):
+        await asyncio.sleep(0)
 
 
 async def _accept(listener: socket.socket) -> tuple[socket.socket, Any]:

@@ -10,6 +10,7 @@ from functools import partial
 from socket import socket
 from typing import Final, NamedTuple
 
+from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import write_and_drain, write_eof
 from kube.cri.interface import RuntimeServiceError
@@ -115,8 +116,7 @@ class TCPProxy:
         self._servers.append(await asyncio.start_server(self._accept, sock=listening))
 
     async def aclose(self) -> None:
-        for server in self._servers:
-            server.close()
+        await close_servers(self._servers)
         await self._tasks.aclose()
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

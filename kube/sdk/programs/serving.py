@@ -8,6 +8,8 @@ from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import Any, Final
 
+from kube.base.acceptor import close_servers
+
 _DRAIN_SECONDS: Final = 24 * 3600.0
 """The pod's grace period limits the wait for requests, so the server's own limit must not come first."""
 _BACKLOG: Final = 1024
@@ -73,16 +75,18 @@ async def _serve_aiohttp(
             if connection.transport is not None:
                 connection.transport.abort()
 
+    loop = asyncio.get_running_loop()
+    listeners: list[asyncio.Server] = []
     try:
-        await web.TCPSite(runner, *address, backlog=_BACKLOG).start()
+        listeners.append(await loop.create_server(server, *address, backlog=_BACKLOG, start_serving=False))
+        await listeners[0].start_serving()
         await asyncio.Event().wait()
     finally:
-        if is_killed():
-            drop_connections()
         try:
+            await close_servers(listeners)
+            if is_killed():
+                drop_connections()
             # Once its cleanup has begun, aiohttp reads no more of a request's body.
-            for site in runner.sites:
-                await site.stop()
             while uploads and not is_killed():
                 await next(iter(uploads)).wait()
             await runner.cleanup()
@@ -152,6 +156,7 @@ async def _serve_asgi(
             f"the application has failed to start: {error.__context__ or 'see above'}"
         ) from None
     except asyncio.CancelledError:
+        await close_servers(getattr(server, "servers", ()))
         if server.started and not is_killed():
             await server.shutdown()
         raise
