@@ -158,6 +158,7 @@ class Api(Server):
 
     def __init__(self, factory: StorageFactory, table: ResourceTable, clock: Any, guard: Any = None) -> None:
         super().__init__(factory, table, clock, AdmissionChain())
+        self.client_verbs = self.verbs
         reviews = {(row.group, row.plural): object() for row in table if not row.stored}
         components = {"scheduler": lambda: "it is gone", "etcd-0": lambda: ""}
         self.stores = install_all(
@@ -216,6 +217,7 @@ async def bare_api(
     api = Api(factory, table, clock, guard)
     yield api
     await api.client.aclose()
+    await api.client_verbs.aclose()
     await api.verbs.aclose()
 
 

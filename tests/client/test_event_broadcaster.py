@@ -11,6 +11,7 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.event_broadcaster import EventBroadcaster
 from tests.cluster.harness import EPOCH, build_running_pod, create_api, on_virtual_time
 from tests.logs import list_problems
+from tests.models import for_each_seed, respond_late
 
 
 @on_virtual_time
@@ -31,3 +32,19 @@ async def test_it_waits_only_for_events_that_are_on_their_way_and_may_give_up(ca
         await asyncio.sleep(1)
         await asyncio.wait_for(recorder.give_head_start(pod), 0.1)
     assert not list_problems(caplog.records)
+
+
+@for_each_seed
+async def test_events_that_wait_for_the_end_of_an_outage_are_written_in_order(rng):
+    api, client = create_api()
+    client.transport.call = respond_late(client.transport.call, rng.random)
+    api.fail("create", ConnectionFailedError("refused"), times=rng.randint(2, 5))
+    messages = list("abcdefgh")
+    async with aclosing(EventBroadcaster(client, LoopClock(EPOCH), SeededRandom(1))) as broadcaster:
+        for message in messages:
+            broadcaster.recorder("kubelet").event(
+                build_running_pod(rng.choice("xy"), "n"), "Normal", "Pulled", message
+            )
+            await asyncio.sleep(rng.random())
+        await broadcaster.flush()
+    assert [event.message for event in api.objects.values()] == messages

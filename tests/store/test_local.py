@@ -459,7 +459,7 @@ async def test_one_member_of_three_may_come_and_go_under_load(cluster: Make) -> 
 async def test_too_many_at_once_wait_for_their_turn(cluster: Make) -> None:
     net = await cluster(1, max_in_flight=10)
     results = await asyncio.gather(*(net.store.put(b"%d" % number, b"") for number in range(100)))
-    assert sorted(result.revision for result in results) == list(range(2, 102))
+    assert [result.revision for result in results] == list(range(2, 102))
     assert net.members[1].raft.log.last_index == 101
 
 
@@ -477,7 +477,7 @@ async def test_a_stalled_leader_holds_a_limited_number_of_bytes(
     await net.settle()
     assert sent[0].request == Txn(), "the data of a cancelled request does not stay in the mailbox"
     net.resume(1)
-    assert sorted(result.revision for result in await asyncio.gather(*writes[1:])) == list(range(2, 11))
+    assert [result.revision for result in await asyncio.gather(*writes[1:])] == list(range(2, 11))
 
 
 async def test_a_request_that_waits_too_long_for_its_turn_fails(cluster: Make) -> None:

@@ -8,23 +8,7 @@ from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec, StatefulSet, Stat
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.controllers.framework.replacement import REJECTED_BACKOFF, ReplacementBackoff
 from tests.clock import FakeClock
-
-
-def test_the_first_replacement_is_made_at_once_and_later_ones_after_growing_pauses():
-    clock = FakeClock()
-    replacements = ReplacementBackoff(clock.monotonic)
-    waits = []
-    for _ in range(7):
-        waits.append(replacements.reserve_replacement_or_get_delay("default/web", "web-0"))
-        clock.advance(waits[-1])
-        if waits[-1]:
-            assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == 0
-    assert waits == [0, 1, 2, 4, 8, 10, 10]
-    assert replacements.reserve_replacement_or_get_delay("default/web", "web-1") == 0
-    clock.advance(3 * REJECTED_BACKOFF.cap)
-    assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == 0
-    assert replacements.reserve_replacement_or_get_delay("default/web", "web-0") == REJECTED_BACKOFF.initial
-
+from tests.models import for_each_seed
 
 OWNERS = {
     "replicaset": ReplicaSet(
@@ -79,3 +63,17 @@ async def test_an_owner_whose_pods_are_evicted_before_they_run_pauses(cluster):
     on_a_node = replace(pods, spec=replace(pods.spec, node_name="node-1"))
     await cluster.client.create(replace(owner, spec=replace(owner.spec, template=on_a_node)))
     assert await third_pod_is_delayed(cluster, lambda pod: cluster.client.delete(Pod, pod.metadata.name))
+
+
+@for_each_seed
+def test_each_place_has_a_pause_that_doubles_to_ten_seconds_and_ends_after_twenty_quiet_ones(rng):
+    clock, history = FakeClock(), {}
+    replacements = ReplacementBackoff(clock.monotonic)
+    for place in rng.choices([("web", "a"), ("web", "b"), ("db", "a")], k=150):
+        clock.advance(rng.choice([0, 0.5, 1, 1, 7]))
+        last, pause = history.get(place, (-100, 0))
+        quiet = clock.monotonic() - last
+        assert replacements.was_recently_replaced(*place) == (quiet <= 20)
+        assert replacements.reserve_replacement_or_get_delay(*place) == max(0, pause - quiet)
+        if quiet >= pause:
+            history[place] = clock.monotonic(), (min(2 * pause, 10) if quiet <= 20 else 1)

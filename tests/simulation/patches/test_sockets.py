@@ -268,3 +268,11 @@ async def test_each_way_to_wait_for_a_silent_socket_takes_its_timeout_in_its_own
             start = time.monotonic()
             assert not any(wait())
             assert time.monotonic() - start == pytest.approx(1.5, abs=0.01)
+
+
+@simulation
+async def test_waiting_connections_are_accepted_in_order():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        for client in [socket.create_connection(server.getsockname()) for _ in range(3)]:
+            with client, server.accept()[0] as peer:
+                assert peer.getpeername() == client.getsockname()

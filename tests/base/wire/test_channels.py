@@ -1,0 +1,22 @@
+import asyncio
+
+from kube.base.wire.channels import MAX_UNREAD_BYTES, Channel
+from tests.models import for_each_seed
+
+
+@for_each_seed
+async def test_a_slow_reader_gets_all_chunks_in_order_and_holds_the_sender_back(rng):
+    async def feed():
+        for _ in range(30):
+            unread.append(rng.randbytes(rng.randrange(1, 30_000)))
+            await channel.feed_received_data(unread[-1])
+            assert sum(map(len, unread)) <= MAX_UNREAD_BYTES
+        channel.feed_eof()
+
+    channel, unread = Channel(0, None), []
+    feeding = asyncio.create_task(feed())
+    while chunk := await channel.read():
+        assert chunk == unread.pop(0)
+        await asyncio.sleep(rng.random())
+    await feeding
+    assert not unread
