@@ -9,7 +9,6 @@ import errno
 import socket
 import ssl
 import weakref
-from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -273,7 +272,7 @@ async def close_servers(servers: Sequence[asyncio.Server]) -> None:
     """
     loop = asyncio.get_running_loop()
     try:
-        if isinstance(loop, BaseSelectorEventLoop):
+        if isinstance(loop, asyncio.SelectorEventLoop):
             for server in servers:
                 for listener in server.sockets:
                     loop.remove_reader(listener.fileno())

@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import closing, suppress
 from typing import Any, Final
 
+from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.interface import Mount
 from kube.cri.programs.ports import LOOPBACK
@@ -71,7 +72,7 @@ class ControlServer:
 
     async def aclose(self) -> None:
         if self._server is not None:
-            self._server.close()
+            await close_servers([self._server])
         await self._tasks.aclose()
 
 

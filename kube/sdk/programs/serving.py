@@ -82,9 +82,11 @@ async def _serve_aiohttp(
         await listeners[0].start_serving()
         await asyncio.Event().wait()
     finally:
+        if is_killed():
+            drop_connections()
         try:
             await close_servers(listeners)
-            if is_killed():
+            if is_killed():  # more connections may have arrived
                 drop_connections()
             # Once its cleanup has begun, aiohttp reads no more of a request's body.
             while uploads and not is_killed():
