@@ -4,6 +4,9 @@ import asyncio
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import pytest
+import pytest_asyncio
+
 from kube.simulation.loop import VirtualTimeLoop
 
 _CHILDREN = Path("/proc/thread-self/children")
@@ -27,6 +30,19 @@ async def leaving_nothing():
         await asyncio.sleep(pause)
     left = (_find_activities() | _find_timers()) - before
     assert not left, f"left behind: {left}"
+
+
+@pytest.fixture
+async def leaves_nothing():
+    async with leaving_nothing():
+        yield
+
+
+@pytest.fixture(autouse=True)
+def checks_leftovers(request):
+    """A conftest.py that imports both fixtures checks all quick async tests of its folder."""
+    if pytest_asyncio.is_async_test(request.node) and not request.node.get_closest_marker("long"):
+        request.getfixturevalue("leaves_nothing")
 
 
 def _find_activities():

@@ -7,6 +7,8 @@ import sys
 
 import pytest
 
+from tests.leftovers import checks_leftovers, leaves_nothing  # noqa: F401  # fixtures
+
 try:
     import uvloop
 except ImportError:

@@ -13,6 +13,7 @@ from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick
 from tests.clock import FakeClock
+from tests.leftovers import leaving_nothing
 
 
 class Cluster:
@@ -99,6 +100,7 @@ async def cluster() -> AsyncIterator[Callable[..., Awaitable[Cluster]]]:
         await each.store.ready()
         return each
 
-    yield make
-    for each in made:
-        await each.store.aclose()
+    async with leaving_nothing():
+        yield make
+        for each in made:
+            await each.store.aclose()

@@ -7,6 +7,7 @@ import grpc.aio
 import pytest
 
 from kube.base.wire.protowire import encode_bytes_field, encode_number_field, encode_string_field
+from tests.leftovers import checks_leftovers, leaves_nothing  # noqa: F401  # fixtures
 from tests.tracing.collector import Collector, collecting
 
 
