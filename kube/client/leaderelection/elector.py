@@ -165,18 +165,12 @@ class LeaderElector:
     async def _renew_until_lost(self, timers: TimerScheduler, tasks: TaskOwner) -> None:
         """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the deadline."""
         candidate, retry = self._candidate, self._config.retry_period
-        pause = retry
-        while True:
-            await self._clock.sleep(pause)
-            left = candidate.leads_until - self._elapsed()
-            if left > 0 and await self._try_acquire_or_renew(timers, tasks, left):
-                pause = retry
-                continue
-            left = candidate.leads_until - self._elapsed()
-            if left <= 0:
-                self._log.warning("lease lost", leader=candidate.leader)
-                return
-            pause = min(retry, left)
+        while (left := candidate.leads_until - self._elapsed()) > 0:
+            # After a slow response, less than a retry period may be left.
+            await self._clock.sleep(min(retry, left))
+            if (left := candidate.leads_until - self._elapsed()) > 0:
+                await self._try_acquire_or_renew(timers, tasks, left)
+        self._log.warning("lease lost", leader=candidate.leader)
 
     async def _try_acquire_or_renew(self, timers: TimerScheduler, tasks: TaskOwner, seconds: float) -> bool:
         """Makes one attempt to acquire or renew the Lease, with a timeout of ``seconds``."""

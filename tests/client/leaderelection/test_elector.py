@@ -369,7 +369,7 @@ async def test_one_candidate_leads_and_only_for_ten_seconds_after_it_sent_its_la
         sent = now()
         if rng.random() < 0.1:
             raise errors.internal_error("x")
-        response = await respond_late(call, lambda: rng.uniform(0, rng.choice([1, 1, 9])))(request)
+        response = await respond_late(call, lambda: rng.random() + rng.choice([0, 0, 0, 4, 8.5]))(request)
         if request.verb != "get":
             leads_until[response.spec.holder_identity] = sent + 10
         return response
