@@ -106,18 +106,19 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
     endpoint = endpoint_of(options.kubeconfig, options.context, ask=not options.yes, preview=plan.preview)
     # The user may switch contexts during the run.
     context = options.context or load(options.kubeconfig).current_context
-    record_borrowed_server(report, endpoint)
-    _describe_nodes(report, endpoint)
-    if unused := sorted(plan.simulation.keys() - {"seed"}):
-        report.note(f"These fields don't apply to the cluster of a kubeconfig: {', '.join(unused)}.")
-    # This is read once, because listing all pods is expensive on a large cluster.
-    neighbors = Neighbors(endpoint, plan.namespace)
-    changes = list(confine_plan(plan, options.allow, neighbors.low_priorities))
-    _describe_plan(report, plan)
-    used = Discovery(plan, build_target(endpoint, plan.namespace)).resources.values()
     join = subprocess.list2cmdline if os.name == "nt" else shlex.join
     kubectl = join(["kubectl", f"--kubeconfig={options.kubeconfig}", f"--context={context}"])
-    leftovers = list(describe_leftovers(endpoint, plan.namespace, used, kubectl))
+    with endpoint.keep_alive():
+        record_borrowed_server(report, endpoint)
+        _describe_nodes(report, endpoint)
+        if unused := sorted(plan.simulation.keys() - {"seed"}):
+            report.note(f"These fields don't apply to the cluster of a kubeconfig: {', '.join(unused)}.")
+        # This is read once, because listing all pods is expensive on a large cluster.
+        neighbors = Neighbors(endpoint, plan.namespace)
+        changes = list(confine_plan(plan, options.allow, neighbors.low_priorities))
+        _describe_plan(report, plan)
+        used = Discovery(plan, build_target(endpoint, plan.namespace)).resources.values()
+        leftovers = list(describe_leftovers(endpoint, plan.namespace, used, kubectl))
     for note in (*changes, *plan.describe_unknown_effects(), *neighbors.list_notes(), *leftovers):
         report.note(note)
 

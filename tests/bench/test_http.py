@@ -195,3 +195,14 @@ def test_local_processes_count_as_the_cluster_only_if_it_is_local(fake, monkeypa
     monkeypatch.setattr(report.meter, "exclude", excluded.extend)
     record_borrowed_server(report, replace(fake.endpoint, url=f"http://{host}"))
     assert excluded == expected
+
+
+def test_calls_share_a_connection_until_it_is_unauthorized_or_the_block_ends(fake):
+    fake.respond("secrets", 401)
+    with fake.endpoint.keep_alive():
+        for plural in ("pods", "nodes", "secrets"):
+            fake.endpoint.call("GET", f"/api/v1/{plural}", allowed=401)
+        assert len(fake.sockets) == 1
+        fake.endpoint.call("GET", "/api/v1/pods")
+    fake.endpoint.call("GET", "/api/v1/pods")
+    assert len(fake.sockets) == 3

@@ -7,9 +7,9 @@ import json
 import re
 import socket
 import ssl
-from collections.abc import Callable, MutableSequence
-from contextlib import closing
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, MutableSequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -50,6 +50,18 @@ class Endpoint:
     reload: "Callable[[], Endpoint] | None" = None
     """Fetches the credentials again."""
     renewals: int = 0
+    _idle: "list[Connection] | None" = field(default=None, init=False)
+
+    @contextmanager
+    def keep_alive(self) -> Iterator[None]:
+        """Lets the calls in the block share a connection. They must not pause, or the server may close it."""
+        self._idle = []
+        try:
+            yield
+        finally:
+            for connection in self._idle:
+                connection.close()
+            self._idle = None
 
     def renew_credentials(self) -> None:
         if self.reload:
@@ -86,7 +98,7 @@ class Endpoint:
         return f"{method} {address.path.rstrip('/')}{path} HTTP/1.1\r\n{lines}\r\n".encode() + content
 
     def call(self, method: str, path: str, body: Any = None, *, allowed: int = 0) -> Any:
-        """Sends one request on a new connection. Returns None for the status ``allowed``. Raises BenchmarkError."""
+        """Sends one request. Returns None for the status ``allowed``. Raises BenchmarkError."""
         connection = self._exchange(method, path, body)
         if connection.status == 401 and self.reload:
             self.renew_credentials()
@@ -98,10 +110,16 @@ class Endpoint:
         return json.loads(content) if content.startswith(b"{") else content
 
     def _exchange(self, method: str, path: str, body: Any) -> "Connection":
-        with closing(Connection(self)) as connection:
+        connection = self._idle.pop() if self._idle else Connection(self)
+        with ExitStack() as cleanup:
+            cleanup.callback(connection.close)
             connection.send(self.request(method, path, body))
             while not connection.status:
                 connection.receive()
+            # After a 401, a renewed client certificate needs a new handshake.
+            if self._idle is not None and connection.is_reusable and connection.status != 401:
+                self._idle.append(connection)
+                cleanup.pop_all()
         return connection
 
 
