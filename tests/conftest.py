@@ -54,13 +54,34 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
-@pytest.fixture(autouse=True, scope="module")
-def _freeze_again():
-    """A simulation with patches unfreezes those objects, which would slow down all later collections."""
-    yield
-    if gc.get_freeze_count() < 1000:
-        gc.collect()
+class _Unfreeze:
+    """Wraps ``gc.unfreeze`` to notice its calls, because ``gc.get_freeze_count`` would visit every object."""
+
+    def __init__(self) -> None:
+        self._real = gc.unfreeze
+        self.was_called = False
+
+    def __call__(self) -> None:
+        self.was_called = True
+        self._real()
+
+
+gc.unfreeze = _UNFREEZE = _Unfreeze()
+
+
+def pytest_runtest_logfinish() -> None:
+    # A command that runs in this process configures logging, which would hide later records from caplog.
+    reset_logging_config()
+    # A simulation with patches unfreezes all objects, which would slow down all later collections.
+    if _UNFREEZE.was_called:
+        _UNFREEZE.was_called = False
+        gc.collect(1)
         gc.freeze()
+
+
+def pytest_collection_finish() -> None:
+    """Many tests start pytest again. These plugins, which they don't use, would double its startup time."""
+    os.environ["PYTEST_ADDOPTS"] = "-p no:faker -p no:hypothesispytest"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -86,13 +107,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def real_node() -> None:
     """Tests and fixtures that make namespaces, containers or networks request this, which marks the tests as long."""
     require_user_namespaces()
-
-
-@pytest.fixture(autouse=True)
-def resets_logging() -> Iterator[None]:
-    """A command that runs in this process configures logging, which would hide later records from ``caplog``."""
-    yield
-    reset_logging_config()
 
 
 @pytest.fixture(autouse=True)
