@@ -20,6 +20,7 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
 from tests.platforms.home import home_variables
+from tests.repetitions import sample
 from tests.store.servers import DISTRO, Server, etcd_binary, free_port
 
 DOCUMENTS = sorted([REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md")])
@@ -90,8 +91,9 @@ def run(arguments: list[str], folder: Path, home: Path) -> None:
 
 
 def run_pytest(folder: Path) -> None:
+    seeds = sample(["--kube-seeds=2"], of=[])
     run(
-        ["-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", str(folder), str(folder)],
+        ["-m", "pytest", "-q", *seeds, "-p", "no:cacheprovider", "--rootdir", str(folder), str(folder)],
         folder,
         folder,
     )

@@ -60,7 +60,7 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
     for block in snippets:
         script = home / f"test_line_{block.line}.py"
         script.write_text(block.text)
-        run(made.env_exe, *(("-m", "pytest") if block.has_tests else ()), script, **outside)
+        run(made.env_exe, *(("-m", "pytest", "--kube-seeds=2") if block.has_tests else ()), script, **outside)
 
     for template in ("operator", "services", "jobs", "web", "what-if", "benchmark"):
         run(f"{made.bin_path}/kube", "init", template, template, **outside)

@@ -11,13 +11,14 @@ import pytest
 
 from tests.e2e.harness import Kubectl, kubectls
 from tests.e2e.stores import MEMORY, STORES
+from tests.repetitions import sample
 
 first, *others = [param.values[0] for param in kubectls()]
 pytestmark = pytest.mark.long
 on_every_store = pytest.mark.parametrize(
     ("cluster", "kubectl"),
     [
-        *((MEMORY, each) for each in (first, *others)),
+        *((MEMORY, each) for each in sample([first], of=[first, *others])),
         *((store, first) for store in STORES if store != MEMORY),
     ],
     indirect=True,

@@ -12,10 +12,11 @@ import pytest
 
 from tests.e2e.harness import READY, Kubectl, Running, first_kubectl, interrupt, kube, said, start, stop
 from tests.e2e.stores import MEMORY, STORES, store_flags
+from tests.repetitions import sample
 from tests.store.servers import DEBIAN, DISTRO, etcd, free_port
 from tests.store.waiting import sleeps_until_exit
 
-DURABLE = [store for store in (*STORES, DEBIAN) if store != MEMORY]
+DURABLE = [store for store in sample(STORES, of=(*STORES, DEBIAN)) if store != MEMORY]
 KINDS = (
     "namespaces,nodes,deployments,replicasets,daemonsets,jobs,pods,services,endpointslices,configmaps,secrets,"
     "serviceaccounts,clusterroles,clusterrolebindings,roles,rolebindings,priorityclasses"

@@ -16,8 +16,9 @@ from kube.api.types.core_v1 import Taint
 from kube.store import Compare, DeleteRange, LeaseGrant, Put, Range, StoreError, Txn
 from kube.types import Tuning
 from tests.host.trial import WEB, assert_healthy, assert_readable
+from tests.repetitions import sample
 
-SEEDS = range(int(os.environ.get("SEEDS", "2")))
+SEEDS = range(int(os.environ.get("SEEDS", sample(1, of=2))))
 ODD = [
     *(None, True, False, 0, -1, 1, 2.0, 2.5, math.nan, math.inf, 1 << 31, 1 << 63, 1 << 70),
     *("", "text", "\udc80", b"", b"bytes", bytearray(b"buffer"), Path("path"), object(), LeaseGrant(7, 60)),

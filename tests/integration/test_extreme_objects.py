@@ -22,10 +22,11 @@ from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.meta.v1 import ObjectMeta
 from tests.cluster.test_cluster import deployment
 from tests.integration.extreme_objects import Extremes, least
+from tests.repetitions import sample
 
 SEARCH = os.environ.get("HYPOTHESIS_PROFILE") == "search"
 FIRST = int(os.environ.get("SEED", "0"))
-SEEDS = range(FIRST, FIRST + (40 if SEARCH else 2))
+SEEDS = range(FIRST, FIRST + (40 if SEARCH else sample(1, of=2)))
 OF_EACH = 3
 TRIES = 20
 AT_ONCE = 16

@@ -19,9 +19,10 @@ from kube.scheduler.evaluation import REJECTED_NODE_SCORE
 from kube.scheduler.framework.diagnosis import Diagnosis, FitError, NodeRejection
 from kube.scheduler.schedule_one import SchedulingCycle
 from kube.scheduler.scheduler import BindPodInstruction
+from tests.repetitions import sample
 from tests.scheduler.comparer import differences
 
-SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 30
+SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else sample(10, of=30)
 STEPS = 30
 KINDS = 6
 """So many kinds of pods are judged again and again, so that answers are reused."""

@@ -15,6 +15,7 @@ from kube.apiserver.storage import history, watch_cache
 from kube.base.backoff import Backoff
 from kube.client import watch, watch_retrier
 from kube.testing import KubeServer
+from tests.repetitions import sample
 
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 LISTENING = {**BARE, "listen": ("127.0.0.1", 0)}
@@ -254,7 +255,7 @@ class World:
 
 @pytest.mark.long
 @pytest.mark.usefixtures("short_cache_history")
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(sample(4, of=12)))
 async def test_a_reader_with_random_pauses_gets_each_event_once_and_in_order_or_410(
     seed, tmp_path, monkeypatch
 ):

@@ -15,6 +15,7 @@ import pytest
 
 from kube.etcd.protobuf import messages
 from tests.etcd.server.conftest import Caller, Serving, Watching
+from tests.repetitions import sample
 from tests.store.servers import DEBIAN, DISTRO, etcd
 
 CALLS = 1_500
@@ -172,7 +173,7 @@ async def events(caller: Caller, last: int, **fields: Any) -> list[messages.Even
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", [DEBIAN, DISTRO])
+@pytest.mark.parametrize("version", sample([DISTRO], of=[DEBIAN, DISTRO]))
 async def test_every_answer_equals_etcds(version: str, serving: Serving, tmp_path: Path) -> None:
     server = etcd(version, tmp_path)
     await asyncio.to_thread(server.start)

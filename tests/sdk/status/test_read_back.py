@@ -13,10 +13,11 @@ import kube
 from kube import Client, Cluster, ConflictError, Controller, CustomResource, Model, cel_rule, list_type
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
 from tests.real_apiserver import real_apiserver
+from tests.repetitions import sample
 from tests.sdk.contract.world import manifest
 from tests.sdk.sites import OPEN_CRD, Route, Site, stored
 
-SEEDS = range(30 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 2)
+SEEDS = range(30 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else sample(1, of=2))
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 
 

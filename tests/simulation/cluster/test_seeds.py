@@ -6,9 +6,10 @@ tests.simulation.cluster.run).
 
 import pytest
 
+from tests.repetitions import sample
 from tests.simulation.seeds import Elsewhere, run_twice
 
-SEEDS = 50
+SEEDS = sample(25, of=50)
 SIZE = 25
 """The number of seeds for one process."""
 EVERY = 5

@@ -19,6 +19,7 @@ from kube import Cluster
 from kube.simulation import LoopClock
 from kube.simulation.network import options
 from tests.cri.programs.workloads import READY_WHEN_LISTENING, build_deployment, build_service
+from tests.repetitions import sample
 from tests.simulation.patches.runs import simulate
 
 pytestmark = pytest.mark.long
@@ -180,6 +181,6 @@ def test_the_faulty_version_fails_within_50_seeds(scenario):
 
 
 @incidents
-@pytest.mark.kube_simulation(seeds=3)
+@pytest.mark.kube_simulation(seeds=sample(1, of=3))
 async def test_the_fixed_version_passes(scenario):
     assert await scenario(is_fixed=True)

@@ -9,6 +9,7 @@ import aiohttp
 import pytest
 
 from kube.testing.seeded_run import SeededRun
+from tests.repetitions import sample
 
 pytestmark = pytest.mark.long
 
@@ -88,7 +89,7 @@ async def slow_down_the_database(kube_cluster):
             await asyncio.sleep(3)
 
 
-@pytest.mark.kube_simulation(seeds=5, **load_template())
+@pytest.mark.kube_simulation(seeds=sample(2, of=5), **load_template())
 @pytest.mark.parametrize("scenario", [roll_out, kill_a_node_of_the_api, slow_down_the_database])
 async def test_the_template_stores_every_order_once(kube_cluster, scenario):
     await scenario(kube_cluster)

@@ -12,6 +12,7 @@ import pytest
 from kube.simulation.questions.answer import SimulationAnswer
 from kube.simulation.questions.headroom import compute_headroom
 from kube.simulation.scenario.inputs.files import LoadedScenario
+from tests.repetitions import sample
 from tests.simulation.questions import dumps
 from tests.simulation.questions.dumps import Tree
 from tests.simulation.questions.test_properties import SEEDS, Generated, ask
@@ -62,7 +63,7 @@ def build_manifests(kind: str, count: int, spec: dict[str, Any]) -> list[Tree]:
     return [manifest]
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", "10"))))
+@pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", sample(5, of=10)))))
 def test_as_many_replicas_run_as_fit_says_and_no_more(seed: int, tmp_path: Path) -> None:
     rng = random.Random(seed)
     kind = KINDS[seed % len(KINDS)]

@@ -33,6 +33,7 @@ from kube.store.kv import (
     WatchFilter,
     prefix_end,
 )
+from tests.repetitions import sample
 from tests.store.contract.conftest import STORES, Servers, World
 from tests.store.contract.test_watches import until_revision
 from tests.store.servers import DEBIAN, DISTRO
@@ -328,7 +329,7 @@ class Run:
         return left
 
 
-@pytest.mark.parametrize("oracle", [DEBIAN, DISTRO, "kube store serve"])
+@pytest.mark.parametrize("oracle", [*sample([DISTRO], of=[DEBIAN, DISTRO]), "kube store serve"])
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.lists(steps, min_size=5, max_size=25))
 async def test_the_store_answers_as_etcd_does(servers: Servers, oracle: str, sequence: list[Any]) -> None:

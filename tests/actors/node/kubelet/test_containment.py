@@ -21,6 +21,7 @@ from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet.node.admission import NodeResourceUsage
 from kube.kubelet.pods.status_manager import StatusManager
+from tests.repetitions import sample
 
 
 def kubelet(world):
@@ -201,7 +202,7 @@ def odd_pod(draw: Random):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(sample(2, of=6)))
 async def test_no_value_of_a_pod_harms_the_kubelet_or_other_pods(world, seed):
     draw = Random(seed)
     node = world.node()
