@@ -3,7 +3,8 @@
 # make test-long  run the long tests: seeds, the manual's examples, real nodes
 # make check      check format, lint, import contracts and types
 # make generate   rewrite all generated files
-# make release-check  as root: check wheels, types and quick tests for Windows and macOS, and replay the planted bugs
+# make release-check  as root: run CI with all seeds and versions, check wheels, types and quick tests for Windows and
+#                 macOS, and replay the planted bugs
 # make docs       build the manual as a site in site/
 # make bench      run the benchmarks
 # make sim        run the whole cluster under faults, each seed under two PYTHONHASHSEEDs. SEEDS is the number of
@@ -17,9 +18,14 @@ BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime-installed
 DEV := $(VENV)/.dev-installed
 DOCS := $(VENV)/.docs-installed
-# One more than CI has cores, because the tests often wait for disks, timers and other processes.
-PYTEST_WORKERS ?= 3
-PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist worksteal
+CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
+WORKERS = $(CORES)
+# The long tests often wait for timers and other processes, so it takes more workers to keep the cores busy.
+test-long: WORKERS = $(shell expr 2 \* $(CORES) + 1)
+PYTEST_WORKERS ?= $(WORKERS)
+# The threads of numpy's OpenBLAS spin after each import. The libraries' plugins would add work to every test.
+PYTEST = env OPENBLAS_NUM_THREADS=1 $(BIN)/python -m pytest -n $(PYTEST_WORKERS) --dist worksteal \
+	-p no:anyio -p no:faker -p no:time_machine
 ARGS ?=
 SIMULATION ?= cluster
 SEEDS ?= 1000
@@ -33,8 +39,9 @@ unexport PYTHONDONTWRITEBYTECODE
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
 
+# Importing aiohttp parses the system's bundle of CAs, which takes a quarter of a second. These tests don't need it.
 test: $(DEV)
-	$(PYTEST) -m 'not long and not slow' $(ARGS)
+	SSL_CERT_FILE=/dev/null $(PYTEST) -m 'not long and not slow' $(ARGS)
 
 test-long: $(DEV)
 	$(PYTEST) -m 'long and not slow' $(ARGS)
@@ -50,6 +57,7 @@ lint: $(DEV)
 check: lint types-linux
 
 release-check: types-darwin types-win32 test-mutants
+	REPETITIONS=all .ci/run
 	.ci/wheels
 	.ci/like-macos $(PYTEST) -m 'not long and not slow'
 	.ci/like-macos $(PYTEST) tests/platforms/installed/first_steps.py -k orders
