@@ -1,6 +1,6 @@
 # make up         run a cluster in the foreground; Ctrl-C stops it
 # make test       run the quick tests
-# make test-long  run the long tests: seeds, the manual's examples, real nodes
+# make test-long  run the medium and long tests: seeds, the manual's examples, real nodes
 # make check      check format, lint, import contracts and types
 # make generate   rewrite all generated files
 # make release-check  as root: run CI with all seeds and versions, check wheels, types and quick tests for Windows and
@@ -41,10 +41,10 @@ up: $(RUNTIME)
 
 # Importing aiohttp parses the system's bundle of CAs, which takes a quarter of a second. These tests don't need it.
 test: $(DEV)
-	SSL_CERT_FILE=/dev/null $(PYTEST) -m 'not long and not slow' $(ARGS)
+	SSL_CERT_FILE=/dev/null $(PYTEST) -m 'not medium and not long and not slow' $(ARGS)
 
 test-long: $(DEV)
-	$(PYTEST) -m 'long and not slow' $(ARGS)
+	$(PYTEST) -m '(medium or long) and not slow' $(ARGS)
 
 lint: $(DEV)
 	$(BIN)/ruff format --check .

@@ -18,7 +18,7 @@ from tests.cri.gate import require_user_namespaces
 from tests.platforms import late_grpc_events
 from tests.store.waiting import open_descriptors
 
-pytest_plugins = ("tests.outcomes",)
+pytest_plugins = ("tests.medium", "tests.outcomes")
 
 # A busy machine is no failure: neither an example nor the drawing of one has a time limit.
 settings.register_profile(

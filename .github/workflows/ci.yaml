@@ -36,7 +36,7 @@ jobs:
     - uses: actions/setup-python@v7
       with:
         python-version: ${{ matrix.python }}
-    # These are the commands of `make test`, whose Makefile needs a POSIX system.
+    # These run the quick and medium tests without the Makefile, which needs a POSIX system.
     - run: python -m pip install --constraint constraints.txt --editable ".[dev]"
     - run: python -m pytest -n auto -m "not long and not slow"
     - run: python -m pytest tests/platforms/installed/first_steps.py
