@@ -26,7 +26,7 @@ INTERNAL: dict[str, set[str] | EllipsisType] = {
     "Cluster": {"component_transport", "node_parts", "reader"},
     "ActorSystem": {"isolate_application", "stop_application", "on_actor_stopped", "on_root_failed"},
     "BlockingClient": {"__init__"},
-    "Context": {"__init__"},
+    "Context": {"__init__", "track_work_queue"},
     "Dashboard": {"handle"},
     "Informer": {"clear_cache", "listen", "on_inbox_overflow", "queued_messages", "remove_listener", "run"},
     "Faults": {"__init__", "disturb"},

@@ -161,6 +161,7 @@ class ControllerActor(Actor[Message]):
             rate_limiter=None if self._rate_limiter is None else self._rate_limiter(),
             metrics=self.context.metrics,
         )
+        self.context.track_work_queue(partial(len, self._queue))
         tracer = self.context.system.causes.tracer
         if tracer is not None:
             self._reconcile = partial(_reconcile_with_span, tracer, self._name, self._reconcile)

@@ -317,7 +317,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),
             )
-            backlog = Backlog()
+            backlog = Backlog(stage="controllers")
             return ControllerActor(
                 controller.name,
                 CacheConsistentReconciler(store, changes),

@@ -57,7 +57,13 @@ from kube.apiserver.endpoints.filters import (
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
-from kube.apiserver.endpoints.paths import LazyDocumentHandler, NonResourcePathHandler, StaticDocumentHandler
+from kube.apiserver.endpoints.paths import (
+    ControlPlaneReportHandler,
+    DocumentHandler,
+    LazyDocumentHandler,
+    NonResourcePathHandler,
+    StaticDocumentHandler,
+)
 from kube.apiserver.endpoints.pods.connections import PodConnectHandler
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet, null_kubelet_finder
 from kube.apiserver.endpoints.resources import ResourceRequestHandler
@@ -68,7 +74,7 @@ from kube.apiserver.http.address import NetworkListener, advertised_address
 from kube.apiserver.http.messages import Handler
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBackend, Routes
 from kube.apiserver.local import LocalTransport, field_manager_for_user
-from kube.apiserver.options import ServerOptions, build_component_checks, options_to_flags
+from kube.apiserver.options import ServerOptions, options_to_flags
 from kube.apiserver.outgoing import OutboundClients
 from kube.apiserver.pki import (
     FRONT_PROXY,
@@ -192,7 +198,7 @@ class ApiServerInstance:
             service_range=options.service_range,
             tuning=options.tuning,
             features=options.features,
-            components={"etcd-0": self._store_check.check, **build_component_checks(options)},
+            components={"etcd-0": self._store_check.check, **options.components},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # _service_addresses is assigned later
         )
         stored = self.table.copy()
@@ -470,6 +476,9 @@ class ApiServerInstance:
         options = self.options
         interceptor = self._interceptor
         backend = self.backend if interceptor is None else InterceptedBackend(self.backend, interceptor)
+        documents: list[DocumentHandler] = [StaticDocumentHandler(options.documents)]
+        if options.create_reporter is not None:
+            documents.append(ControlPlaneReportHandler(partial(options.create_reporter, self.backend)))
         return RequestRouter(
             self.table,
             extension_server=self._aggregator.get_extension_server,
@@ -493,7 +502,7 @@ class ApiServerInstance:
                 OpenIDMetadataHandler(
                     self.access.issuer, self._host_and_port, options.authentication.jwks_uri
                 ),
-                StaticDocumentHandler(options.documents),
+                *documents,
                 zpages=ZPages(self._clock, partial(options_to_flags, options), options.features),
                 features=options.features,
             ),

@@ -1,7 +1,6 @@
 """The configuration options of an API server."""
 
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
@@ -13,12 +12,14 @@ from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.http.address import NetworkListener
+from kube.apiserver.registry.component_status import Checks
 from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL
 from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
     from kube.apiserver.admission.plugins.simulated_tests import Unscripted
     from kube.apiserver.audit.options import AuditOptions
+    from kube.apiserver.backend.verbs import VerbDispatcher
 
 
 class ServerOptions(Struct, frozen=True, kw_only=True):
@@ -41,8 +42,10 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """Audit settings, or None to disable the audit log."""
     controllers: frozenset[str] | None = None
     """The controllers that run for this cluster (see `kube.controllers.initializers`), or None if unknown."""
-    components: frozenset[str] = frozenset()
-    """Which of `scheduler` and `controller-manager` run in this process, for `kubectl get componentstatuses`."""
+    components: Checks = field(default_factory=dict)
+    """The health checks for `componentstatuses`. By default, it has only `etcd-0`, which stands for the whole store."""
+    create_reporter: "Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]] | None" = None
+    """Returns the function that renders `/debug/control-plane`. It is called at the first request."""
     features: EnabledFeatureGates = LATEST
     """The Kubernetes version and the feature gates."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
@@ -93,15 +96,6 @@ def options_to_flags(options: ServerOptions) -> dict[str, str]:
         "service-account-issuer": _format_flag_list_value((issuer,)),
         "service-account-max-token-expiration": _format_seconds(authentication.max_token_seconds),
     }
-
-
-def build_component_checks(options: ServerOptions) -> dict[str, Callable[[], str]]:
-    """Returns the health checks for `componentstatuses`. A check returns an error message or an empty string."""
-
-    def check(component: str) -> str:
-        return "" if component in options.components else "the component does not run in this process"
-
-    return {name: partial(check, name) for name in ("controller-manager", "scheduler")}
 
 
 def _format_flag_list_value(values: tuple[str, ...]) -> str:

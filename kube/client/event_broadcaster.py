@@ -130,7 +130,7 @@ class EventBroadcaster:
         """The event writes that wait until their node can reach the API server again, by node name. Nodes
         without a client of their own share the key "".
         """
-        self._backlog = Backlog(("pods", POD_SYNCS))
+        self._backlog = Backlog(("pods", POD_SYNCS), stage="events")
         self._unwritten: dict[str, int] = {}
         """The number of queued records and pending writes about each object, by its uid."""
         self._head_starts: dict[str, asyncio.Future[None]] = {}

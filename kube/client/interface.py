@@ -5,7 +5,7 @@ A transport works in process (``kube.apiserver.local``), where objects are passe
 ``kube.apimachinery.errors.ApiError`` with the server's Status.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Sized
 from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar
 
 from msgspec import Struct
@@ -75,9 +75,11 @@ class WatchFlow:
     Events that are already on their way may still arrive after ``pause``.
     """
 
-    __slots__ = ("is_paused", "on_resume")
+    __slots__ = ("is_paused", "on_resume", "unread")
 
-    def __init__(self) -> None:
+    def __init__(self, unread: Sized = ()) -> None:
+        self.unread = unread
+        """The receiver's queue of events, by which the server reports how far the watch is behind."""
         self.is_paused = False
         self.on_resume: Callable[[], object] | None = None
         """Set by the sender when it stops. A sender that ends must clear it: the garbage collector can't see a

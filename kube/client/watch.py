@@ -58,8 +58,8 @@ class Watch(Generic[T]):
         self._transport = transport
         self._request = request
         self._limit = buffer or DEFAULT_BUFFER
-        self._flow = WatchFlow() if buffer is None else None
         self._events: deque[WatchEvent[T]] = deque()
+        self._flow = WatchFlow(self._events) if buffer is None else None
         self._bytes = QueueByteLimitTracker(estimate_size_bytes)
         self._handle: WatchHandle | None = None
         self._reader: asyncio.Future[None] | None = None

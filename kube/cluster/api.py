@@ -1,6 +1,6 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -12,6 +12,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.backend.interface import Backend
+from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.coordination.stored_ca import (
     KEYS,
@@ -41,6 +42,7 @@ from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
+from kube.cluster.component_checks import build_component_checks
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
@@ -96,7 +98,7 @@ class ClusterApiServer:
         ``documents`` maps URL paths to static JSON documents to serve.
         """
         self.features = await self._resolve_feature_gates(store)
-        config, options = self._config, self._build_server_options(documents)
+        config, options = self._config, self._build_server_options(system, store, documents)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
@@ -207,7 +209,9 @@ class ClusterApiServer:
             lambda: instance.outgoing.kubelets,
         )
 
-    def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
+    def _build_server_options(
+        self, system: ActorSystem, store: Store, documents: Mapping[str, bytes]
+    ) -> ServerOptions:
         # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
         # the parsed values.
         config: Any = self._config
@@ -222,9 +226,8 @@ class ClusterApiServer:
             authorization=config.authorization,
             audit=config.audit,
             controllers=frozenset(self._controllers) if config.controllers else None,
-            components=frozenset(
-                ["scheduler"] * bool(config.scheduler) + ["controller-manager"] * bool(config.controllers)
-            ),
+            components=build_component_checks(system, store),
+            create_reporter=partial(_create_reporter, system, store),
             features=self.features,
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
@@ -304,3 +307,11 @@ class ClusterApiServer:
             client_certificate=pair.certificate,
             client_key=pair.key,
         )
+
+
+def _create_reporter(
+    system: ActorSystem, store: Store, backend: VerbDispatcher
+) -> Callable[[], Awaitable[bytes]]:
+    from kube.dashboard.control_plane.report import ControlPlaneReporter  # noqa: PLC0415  # lazy import: few clusters are asked for it
+
+    return ControlPlaneReporter(system, store, backend).render

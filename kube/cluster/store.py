@@ -13,6 +13,7 @@ from kube.cluster.config import ClusterConfig
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
 from kube.store.kv import Store
+from kube.store.metrics import add_raft_metrics
 
 if TYPE_CHECKING:
     from kube.cluster import directory as directories
@@ -74,6 +75,7 @@ class ClusterStore:
             restore_snapshot_into_store(
                 store.front, original, cast("bytes", self._config.encryption), rng.fork("snapshot")
             )
+        add_raft_metrics(system.metrics, store.front)
         await start_store_member_actors(system.components, store)
         if self._config.etcd_listen is not None:
             await serve_etcd_api(store, system.clock, self._config.etcd_listen, self._front)

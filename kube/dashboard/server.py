@@ -59,7 +59,8 @@ _HEADERS: Final = (
     ("X-Content-Type-Options", "nosniff"),
 )
 _ALLOWED_API_PATHS: Final = re.compile(
-    r"/version|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
+    r"/version|/debug/control-plane"
+    r"|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
 )
 """The API paths that the page may read. It may also list any kind except Secrets."""
 
@@ -137,7 +138,7 @@ class Dashboard:
         if not _ALLOWED_API_PATHS.fullmatch(request.path) and request.path not in lists:
             return text_response(404, "The dashboard does not serve this path.\n")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
-        request.headers = CIMultiDict(Accept=request.header("Accept"))
+        request.headers = CIMultiDict({"Accept": request.header("Accept"), "User-Agent": "dashboard"})
         administrator = self._cluster.kubeconfig().connection().client_certificate
         request.certificate = ssl.PEM_cert_to_DER_cert(administrator.decode())
         if self._cluster.loopback.instance is None:

@@ -105,6 +105,9 @@ class StoreFrontend(MemberObserver, ABC):
         self.measured: Member | None = None
         """The member whose keyspace size is checked against the quota."""
         self.subscriptions = Subscriptions()
+        self.leader_changes = 0
+        """The number of terms in which a member in this process has seen a leader."""
+        self._last_leader_term = 0
         self._clock = clock
         self._rng = rng
         self._loop = asyncio.get_running_loop()
@@ -207,6 +210,15 @@ class StoreFrontend(MemberObserver, ABC):
         """Returns all replicas, sorted by ID."""
         return tuple(self._replicas.values())
 
+    @property
+    def running_members(self) -> list[Member]:
+        """The members that run in this process."""
+        return [each.member for each in self._replicas.values() if each.member is not None]
+
+    @property
+    def pending_proposals(self) -> int:
+        return len(self._in_flight)
+
     def get_leader_or_any_member(self) -> Member:
         """Returns the serving leader, or otherwise any member running in this process. Raises StoppedError if
         no member is running.
@@ -240,6 +252,9 @@ class StoreFrontend(MemberObserver, ABC):
     # ---- callbacks from members (MemberObserver)
 
     def on_leadership_changed(self, member: Member) -> None:
+        if member.raft.leader and member.raft.term > self._last_leader_term:
+            self._last_leader_term = member.raft.term
+            self.leader_changes += 1
         if member.serving_term:
             self._log.info("serving", member=member.id, term=member.serving_term)
         self._update_leader()

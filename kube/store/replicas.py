@@ -172,6 +172,8 @@ class InProcessFrontend(StoreFrontend):
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
+        if len(self.running_members) < self._quorum:  # without ticks, the leader would not step down
+            return 0.0
         raft = leader.raft
         for replica in self._replicas.values():
             member = replica.member

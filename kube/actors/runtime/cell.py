@@ -5,7 +5,6 @@ cells of the actor's children.
 import asyncio
 from collections.abc import Awaitable, Callable, Container, Coroutine
 from contextvars import copy_context
-from copy import copy
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
@@ -17,8 +16,9 @@ from kube.actors.runtime.errors import (
     NameTakenError,
     RestartIntensityError,
     UnrecoverableError,
+    format_failure,
 )
-from kube.actors.runtime.introspection import ActorInfo
+from kube.actors.runtime.introspection import ActorInfo, copy_info
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import ActorState, Restart, Strategy
@@ -93,7 +93,12 @@ class ActorCell:
         info, depth = self.info, len(self.mailbox.queue)
         info.state, info.depth, info.dead_letters = self.state.value, depth, self.mailbox.dead_letters
         info.high_water = max(info.high_water, depth)
-        return copy(info)
+        info = copy_info(info)
+        if self.turns.awaiting_since is not None:
+            info.busy += self.system.stopwatch() - self.turns.awaiting_since
+        if self.count_queued is not None:
+            info.queued = self.count_queued()
+        return info
 
     def _create_actor(self) -> Behavior[Any]:
         actor: object = call_host_function(self._factory)
@@ -107,6 +112,7 @@ class ActorCell:
         owner = HostTaskOwner if is_host_code(actor) else TaskOwner
         self.tasks = owner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
         self.timers: list[Timer] = []
+        self.count_queued: Callable[[], int] | None = None
         self.children = Supervisor(self)
         self._starting: asyncio.Task[None] | None = None
         self._stop_hook_task: asyncio.Task[None] | None = None
@@ -191,6 +197,8 @@ class ActorCell:
             return
         self.stop_dispatching(ActorState.RESTARTING)
         self.failure = error
+        self.info.last_failure = format_failure(error)
+        self.info.failed_at = self.system.clock.monotonic()
         # A failure during `start` goes to the caller of `start`, not to the supervisor.
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(error)

@@ -148,3 +148,7 @@ class Context(Generic[M]):
         timer = self.system.timers.call_later(delay, self._cell.mailbox.force_put, message)
         self._timers.append(timer)
         return timer
+
+    def track_work_queue(self, count: Callable[[], int]) -> None:
+        """Sets the source of `ActorInfo.queued`, for an actor that moves its messages to a queue of its own."""
+        self._cell.count_queued = count

@@ -3,6 +3,14 @@
 from kube.base.errors import PicklableError
 
 
+def format_failure(error: BaseException) -> str:
+    try:
+        text = str(error)
+    except Exception:  # noqa: BLE001  # a user's broken __str__ must not prevent the restart
+        text = ""
+    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+
+
 class ActorError(PicklableError):
     """The base of all errors of the runtime."""
 
@@ -18,7 +26,7 @@ class ActorFailedError(ActorError):
     """The receiver failed before it answered. The receiver's exception is in `error` and in `__cause__`."""
 
     def __init__(self, path: str, error: BaseException) -> None:
-        super().__init__(f"{path} failed: {type(error).__name__}: {error}")
+        super().__init__(f"{path} failed: {format_failure(error)}")
         self.error = self.__cause__ = error
 
 

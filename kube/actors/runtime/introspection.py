@@ -1,8 +1,9 @@
 """Exposes the state of a system's actors as a snapshot, as metrics and as a text tree."""
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from functools import partial
+from operator import attrgetter
 from typing import Final
 
 from kube.actors.runtime.supervision import ActorState
@@ -35,10 +36,26 @@ class ActorInfo:
     """The longest handling time, in seconds."""
     slowest_message: str = ""
     """The type of the message that took longest."""
+    busy: float = 0.0
+    """The total seconds in message handlers, including the time that they await something."""
+    queued: int = 0
+    """The number of ready items in the work queue of a controller or the scheduler."""
+    last_failure: str = ""
+    """The type and text of the last exception that failed the actor."""
+    failed_at: float = 0.0
+    """The monotonic time of that failure, on the system's clock."""
 
     @property
     def is_alive(self) -> bool:
         return self.state != ActorState.STOPPED.value
+
+
+_get_fields: Final = attrgetter(*(field.name for field in fields(ActorInfo)))
+
+
+def copy_info(info: ActorInfo) -> ActorInfo:
+    """Copies several times faster than ``copy.copy``, which matters with thousands of kubelets."""
+    return ActorInfo(*_get_fields(info))
 
 
 def format_tree(actors: Iterable[ActorInfo]) -> str:

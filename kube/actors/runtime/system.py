@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+from collections import deque
 from collections.abc import Callable, Iterator
 from types import TracebackType
 from typing import Any, Final, Self
@@ -25,6 +26,7 @@ from kube.base.durations import Span, to_seconds
 from kube.base.metrics import Metrics
 
 STOP_TIMEOUT: Final = 2.0
+_MAX_ABANDONED: Final = 20
 
 
 class ActorSystem:
@@ -67,6 +69,8 @@ class ActorSystem:
         """
         self.left_over: list[str] = []
         """The names of tasks that ignored their cancellation. `stop` reports them."""
+        self.abandoned: deque[ActorInfo] = deque(maxlen=_MAX_ABANDONED)
+        """The last actors that failed and were not restarted. `describe` no longer lists them."""
         self._tasks = TaskOwner("actors")
         self.timers = TimerScheduler(self.clock, self._tasks)
         self._failure: BaseException | None = None
@@ -166,7 +170,8 @@ class ActorSystem:
             cell = stack.pop()
             if cell.parent is not None:
                 yield cell
-            stack.extend(reversed(cell.children.cells.values()))
+            if children := cell.children.cells:
+                stack.extend(reversed(children.values()))
 
     # Callbacks used by ActorCell
 
@@ -178,7 +183,10 @@ class ActorSystem:
     def on_actor_stopped(self, cell: ActorCell) -> None:
         """Records the final statistics of a stopped actor."""
         if cell.parent is not None:
-            self._actor_metrics.record_stopped(cell.describe())
+            info = cell.describe()
+            self._actor_metrics.record_stopped(info)
+            if cell.failure is not None:
+                self.abandoned.append(info)
 
 
 class _RootBehavior(Behavior[None]):

@@ -83,6 +83,8 @@ class MessageDispatcher:
         self.running = False
         self.handler: asyncio.Task[Any] | None = None
         """The task that awaits async handlers."""
+        self.awaiting_since: float | None = None
+        """When the running async handler began. Its time is added to `ActorInfo.busy` when it ends."""
         self._waiting: InFlightMessageHandler | None = None
         self._next_turn = partial(
             asyncio.get_running_loop().call_soon, self.process_message_batch, context=variables
@@ -105,7 +107,7 @@ class MessageDispatcher:
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
-        last = stopwatch() if begin is None else begin
+        first = last = stopwatch() if begin is None else begin
         end, left, current = last + MAX_TURN_SECONDS, MAX_MESSAGES_PER_TURN, _current_cause()
         if len(queue) > info.high_water:  # noqa: PLR1730  # faster than calling `max`
             info.high_water = len(queue)
@@ -144,6 +146,7 @@ class MessageDispatcher:
             last = now
             if now >= end:
                 break
+        info.busy += last - first
         info.handled += MAX_MESSAGES_PER_TURN - left
         if mailbox.senders:
             mailbox.admit_blocked_senders()
@@ -182,13 +185,17 @@ class MessageDispatcher:
         for _ in range(MAX_MESSAGES_PER_TURN):
             assert self._waiting is not None
             (awaitable, message, reply, begin, _cause), self._waiting = self._waiting, None
+            self.awaiting_since = begin
             try:
                 self._send_reply(reply, await awaitable)
             except BaseException as error:
                 if is_task_ending(error):
                     raise
                 self._handle_exception(error, message, reply)
-            now = self._stopwatch()
+            finally:
+                now = self._stopwatch()
+                self._info.busy += now - begin
+                self.awaiting_since = None
             if now - begin > self._info.slowest:
                 self._info.slowest, self._info.slowest_message = now - begin, type(message).__name__
             if self.process_message_batch(now) >= end or self._waiting is None:

@@ -44,6 +44,7 @@ from kube.scheduler.instructions import (
     SchedulingFailureReport,
 )
 from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
+from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
 from kube.scheduler.scheduler import Scheduler
 
@@ -136,7 +137,7 @@ class SchedulerActor(Actor[Message]):
 
     def on_start(self) -> None:
         context = self.context
-        self._backlog = Backlog(("pods", POD_CREATIONS))
+        self._backlog = Backlog(("pods", POD_CREATIONS), stage="scheduler")
         client = TypedClient(self._transport, resources=self._resources)
         self.informers = InformerFactory(context, self._transport, client.resources, detector=self._detector)
         self.core = Scheduler(
@@ -153,6 +154,7 @@ class SchedulerActor(Actor[Message]):
             record=lambda pod, *event: self._recorders[pod.spec.scheduler_name].event(pod, *event),
             metrics=context.metrics,
         )
+        context.track_work_queue(lambda: self.core.queue.counts[SubQueueName.ACTIVE])
         self._broadcaster = EventBroadcaster(
             client,
             context.clock,

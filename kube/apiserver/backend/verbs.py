@@ -5,6 +5,8 @@ Both HTTP requests and in-process calls pass through here, in the caller's task.
 ``writes``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers.
 """
 
+import itertools
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
@@ -21,12 +23,12 @@ from kube.apiserver.backend.changes import build_patch_update_plan, build_put_up
 from kube.apiserver.backend.permissions import authorize
 from kube.apiserver.backend.store_errors import STORE_FAILURES, store_error_to_api_error
 from kube.apiserver.backend.target import ServedResourceContext
-from kube.apiserver.backend.watch import ConvertingWatch
+from kube.apiserver.backend.watch import ConvertingWatch, OpenWatch
 from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context, RequestTelemetry
 from kube.apiserver.registry.metadata import with_namespace, without_duplicate_owners
 from kube.apiserver.registry.rest import Connecter, Registry, Result
-from kube.apiserver.storage.interface import EventSink, WatchOptions
+from kube.apiserver.storage.interface import EventSink, StorageWatch, WatchOptions
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
@@ -72,6 +74,10 @@ class VerbDispatcher:
         self._timers = TimerScheduler(get_non_jumping_clock(clock), self._tasks)
         self._targets: dict[tuple[str, str, str, str], ServedResourceContext] = {}
         self._targets_revision = -1
+        self._watch_numbers = itertools.count()
+        self.open_watches: dict[int, OpenWatch] = {}
+        self.requests = 0
+        """The number of reads and writes so far, over HTTP and in process."""
 
     async def aclose(self) -> None:
         """Stops the watch timeout timers. The watches themselves are closed by the storage layer."""
@@ -87,6 +93,7 @@ class VerbDispatcher:
         is_permitted: bool = False,
         observation: RequestTelemetry | None = None,
     ) -> Result:
+        self.requests += 1
         if request.verb not in _VERBS:
             raise method_not_allowed()
         ctx = self.build_context(request, user, warnings, manager, observation)
@@ -168,9 +175,31 @@ class VerbDispatcher:
         if self._tasks.closed:
             handle.finish()
         else:
-            seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._rng.random())
-            watch.attach_watch_handle(handle, self._timers.call_later(float(seconds), handle.finish).cancel)
+            watch.attach_watch_handle(handle, self._register_watch(request, ctx, handle))
         return watch
+
+    def _register_watch(self, request: Request, ctx: Context, handle: StorageWatch) -> Callable[[], None]:
+        """Lists the watch as open and starts its timeout. Returns the function that undoes both."""
+        seconds = ctx.options.timeout_seconds or self._min_watch_seconds * (1 + self._rng.random())
+        timer = self._timers.call_later(float(seconds), handle.finish)
+        number = next(self._watch_numbers)
+        self.open_watches[number] = OpenWatch(
+            number=number,
+            user=ctx.user,
+            user_agent="" if ctx.observation is None else ctx.observation.user_agent,
+            resource=ctx.resource,
+            namespace=ctx.namespace,
+            name=ctx.name,
+            options=ctx.options,
+            handle=handle,
+            unread=() if request.flow is None else request.flow.unread,
+        )
+
+        def unregister() -> None:
+            timer.cancel()
+            del self.open_watches[number]
+
+        return unregister
 
     async def connect(
         self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None

@@ -1,10 +1,29 @@
 """Relays watch events from storage to the caller, converting them to the requested API version."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Sequence, Sized
 
+from msgspec import Struct
+
+from kube.api.resources import Resource
+from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.storage.interface import EventSink, StoredEvent
-from kube.client.interface import WatchHandle
+from kube.apiserver.storage.interface import EventSink, StorageWatch, StoredEvent
+from kube.client.interface import RequestOptions, WatchHandle
+
+
+class OpenWatch(Struct, frozen=True, kw_only=True):
+    """Who watches what, for the report on the control plane."""
+
+    number: int
+    user: UserInfo
+    user_agent: str
+    resource: Resource
+    namespace: str
+    name: str
+    options: RequestOptions
+    handle: StorageWatch
+    unread: Sized
+    """The events that wait for the client to read them, as far as the server can see."""
 
 
 class ConvertingWatch:

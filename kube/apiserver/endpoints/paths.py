@@ -54,6 +54,25 @@ class StaticDocumentHandler:
         return list(self._texts)
 
 
+class ControlPlaneReportHandler:
+    """Serves the report behind the dashboard's tab. No default role but cluster-admin allows its path."""
+
+    PATH: Final = "/debug/control-plane"
+
+    def __init__(self, create_renderer: Callable[[], Callable[[], Awaitable[bytes]]]) -> None:
+        self._get_renderer = cache(create_renderer)
+
+    def serve(self, request: HttpRequest) -> Later | None:
+        return self._respond if request.path == self.PATH else None
+
+    async def _respond(self) -> HttpResponse:
+        render = self._get_renderer()
+        return _indented_json_response(await render())
+
+    def served_paths(self) -> list[str]:
+        return [self.PATH]
+
+
 class NonResourcePathHandler:
     """Serves non-resource requests. An unknown path gets a plain-text 404, as in upstream."""
 

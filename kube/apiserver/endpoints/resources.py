@@ -201,6 +201,8 @@ class ResourceRequestHandler:
             tracer=tracer,
             transcode=request.transcode if form.media == "json" else None,
         )
+        if request.observation is not None:
+            request.observation.user_agent = request.header("User-Agent")
         stream = WatchStream(frames, self._flusher, self._events.get_or_create_series(*route.resource.gvr))
         try:
             stream.on_watch_started(

@@ -322,12 +322,12 @@ class WatchStream:
         self._frames = frames
         self._flusher = flusher
         self._pending: list[StoredEvent] = []
-        self._backlog = Backlog((frames.resource.plural,), BACKPRESSURE.get())
+        self._backlog = Backlog((frames.resource.plural,), BACKPRESSURE.get(), stage="watches")
         self._backlog_bytes = 0
         """The size of the events that had to wait, since ``_pending`` was last empty."""
         self._unsent: bytes | memoryview = b""
         """The rest of a large event. Only slices go to the connection, which would copy what it can't send."""
-        self.flow = WatchFlow()
+        self.flow = WatchFlow(self._pending)
         self._scheduled = False
         self._ended = False
         self._error: ApiError | None = None

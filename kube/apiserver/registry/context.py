@@ -25,6 +25,8 @@ class RequestTelemetry(Struct):
     """The seconds spent waiting for webhooks and in priority and fairness queues."""
     agent: str = ""
     """The name of the program that sent the request."""
+    user_agent: str = ""
+    """The whole User-Agent header. It is set only for watches."""
     is_logged: bool = False
     """Whether the request has reached the backend, which adds it to the request log."""
     deadline: float | None = None

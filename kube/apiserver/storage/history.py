@@ -34,7 +34,7 @@ class HistoryReader:
         Raises ApiError (410) if they are compacted, and StoreError.
         """
         page_bytes = float("inf") if watcher.flow is None else PAGE_BYTES
-        backlog = Backlog((self._resource,))
+        backlog = Backlog((self._resource,), stage="watches")
         try:
             while not watcher.try_stop_catching_up():
                 await self._deliver_page(watcher, page_bytes)

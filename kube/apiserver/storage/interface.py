@@ -313,6 +313,14 @@ class ResourceEmptinessTracker:
 
 
 class StorageWatch(WatchHandle, Protocol):
+    delivered: int
+    """The number of events that the sink has received, including bookmarks."""
+
+    @property
+    def revisions_behind(self) -> int:
+        """How far a watch that is paused or catching up is behind its cache, in revisions of the store."""
+        ...
+
     def finish(self) -> None:
         """Ends a watch that has timed out. Sends a final bookmark if bookmarks were requested, then calls the
         event sink's ``closed`` method with None.

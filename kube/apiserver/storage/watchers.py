@@ -67,6 +67,7 @@ class Watcher:
         "_last_revision",
         "_watchers",
         "bookmarks",
+        "delivered",
         "filter",
         "flow",
         "place",
@@ -90,11 +91,16 @@ class Watcher:
         self.filter = filter_
         self.bookmarks = options.bookmarks
         self.flow = options.flow
+        self.delivered = 0
         self.state = State.CATCHING_UP
         self.position = watchers.revision
         """While the watcher is not live, it has received every change up to this revision."""
         self._last_revision: int | None = None
         """The revision at which the watch timed out, if it was behind then. It still gets the earlier changes."""
+
+    @property
+    def revisions_behind(self) -> int:
+        return 0 if self.state is _LIVE else self._watchers.revision - self.position
 
     def start_after(self, revision: int) -> None:
         """Moves a new watcher back to the revision that its client has seen."""
@@ -154,6 +160,7 @@ class Watcher:
         """Delivers a batch. If the sink rejects it or raises, only this watch is closed."""
         if self.state is _CLOSED:
             return
+        self.delivered += len(events)
         try:
             taken = self.take(events)
         except Exception:

@@ -6,7 +6,7 @@ Each actor system has its own throttles, so a cluster is not held back by anothe
 import math
 from collections.abc import Awaitable, Hashable, Iterable
 from contextvars import ContextVar
-from typing import Final, TypeVar
+from typing import Final, Literal, TypeVar, cast
 from weakref import WeakValueDictionary
 
 from kube.base.concurrency.checkpoints import (
@@ -19,6 +19,9 @@ from kube.base.concurrency.checkpoints import (
 )
 
 T = TypeVar("T")
+
+Stage = Literal["apiServer", "store", "watches", "scheduler", "controllers", "kubelets", "events"]
+"""The part of a cluster in which a backlog is."""
 
 POD_CREATIONS: Final = "controllers' pod creations"
 POD_SYNCS: Final = "kubelets' pod syncs"
@@ -42,12 +45,14 @@ class Backpressure:
 
     def __init__(self) -> None:
         self.writes = WriteCounter()
+        self.throttled_writes: dict[Stage, tuple[int, str]] = {}
+        """How many of the clients' writes each stage's backlogs have delayed, and the resource of the last one."""
         self._throttles: WeakValueDictionary[str, Throttle] = WeakValueDictionary()
         """The references are weak, because a request can name any resource."""
         self._last_used: Throttle | None = None
         """Without this reference, each write of an unthrottled resource would create a throttle."""
-        self._pod_creations = _WaitingWork(self, POD_CREATIONS, "controllers", ("pods",))
-        self._pod_syncs = _WaitingWork(self, POD_SYNCS, "pods", ("pods", POD_CREATIONS))
+        self._pod_creations = _WaitingWork(self, POD_CREATIONS, "controllers", ("pods",), "controllers")
+        self._pod_syncs = _WaitingWork(self, POD_SYNCS, "pods", ("pods", POD_CREATIONS), "kubelets")
 
     def get_throttle(self, name: str) -> Throttle:
         name = "pods" if name in _WORKLOADS else name
@@ -71,9 +76,17 @@ class Backpressure:
         if scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue, throttle):
             return True
         flow = client, resource, subresource
-        return await scheduler.wait_for_time_slice(
+        is_admitted = await scheduler.wait_for_time_slice(
             _REQUEST_COST_MICROSECONDS, queue, throttle, flow, max_wait
         )
+        if throttle is not None and throttle.backlogs:
+            self._count_throttled_write(throttle, resource)
+        return is_admitted
+
+    def _count_throttled_write(self, throttle: Throttle, resource: str) -> None:
+        for stage in sorted({backlog.stage for backlog in cast("Iterable[Backlog]", throttle.backlogs)}):
+            count, _ = self.throttled_writes.get(stage, (0, ""))
+            self.throttled_writes[stage] = count + 1, resource
 
     def admit_pod_creation(self, owner: Hashable) -> Awaitable[None]:
         """Waits until a controller may create a pod. Owners are served round-robin.
@@ -91,10 +104,17 @@ class Backpressure:
 class Backlog:
     """A component's waiting work. ``causes`` names the throttles that apply while it is too much."""
 
-    __slots__ = ("_backpressure", "_throttles", "causes")
+    __slots__ = ("_backpressure", "_throttles", "causes", "stage")
 
-    def __init__(self, causes: Iterable[str] = (), backpressure: Backpressure | None = None) -> None:
+    def __init__(
+        self,
+        causes: Iterable[str] = (),
+        backpressure: Backpressure | None = None,
+        *,
+        stage: Stage = "apiServer",
+    ) -> None:
         self.causes = set(causes)
+        self.stage = stage
         self._backpressure = backpressure
         self._throttles: dict[str, Throttle] = {}
 
@@ -114,7 +134,9 @@ class PendingWrites:
     """The writes of one resource that wait for the store."""
 
     def __init__(self, resource: str) -> None:
-        self._backlog = Backlog((resource, POD_CREATIONS) if resource == "pods" else (resource,))
+        self._backlog = Backlog(
+            (resource, POD_CREATIONS) if resource == "pods" else (resource,), stage="store"
+        )
         is_costly = resource in _WORKLOADS or resource == "customresourcedefinitions"
         self._max_count = MAX_PENDING_COSTLY_WRITES if is_costly else MAX_PENDING_WRITES
         self._count = 0
@@ -147,10 +169,12 @@ class PendingWrites:
 class _WaitingWork:
     """Throttled work whose waiting tasks are a backlog themselves."""
 
-    def __init__(self, backpressure: Backpressure, name: str, queue: Queue, causes: Iterable[str]) -> None:
+    def __init__(
+        self, backpressure: Backpressure, name: str, queue: Queue, causes: Iterable[str], stage: Stage
+    ) -> None:
         self._throttle = backpressure.get_throttle(name)
         self._queue = queue
-        self._backlog = Backlog(causes, backpressure)
+        self._backlog = Backlog(causes, backpressure, stage=stage)
         self._waiting = 0
 
     async def admit(self, cost: int, client: Hashable) -> None:

@@ -56,14 +56,14 @@ const LONGEST_PAUSE = 10_000;
 
 /**
  * Calls `step` repeatedly while the page is visible, until the signal aborts. A browser opens only six
- * connections per server, so the page can't watch everything. A slow step lengthens the pause.
+ * connections per server, so the page can't watch everything. A slow step lengthens the pause, unless it is fixed.
  */
-export async function poll(signal, step) {
+export async function poll(signal, step, fixedPause) {
   while (!signal.aborted) {
     const began = performance.now();
     // The page header shows when the cluster is unreachable, and the next step retries.
     if (!document.hidden) await step().catch(() => {});
     const pause = Math.max(SHORTEST_PAUSE, Math.min(LONGEST_PAUSE, 5 * (performance.now() - began)));
-    await new Promise((resolve) => setTimeout(resolve, pause));
+    await new Promise((resolve) => setTimeout(resolve, fixedPause ?? pause));
   }
 }

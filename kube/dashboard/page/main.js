@@ -2,6 +2,7 @@
 
 import { poll, read, TABLE, takeToken } from "./api.js";
 import { HEALTH, start } from "./cluster.js";
+import { followControlPlane } from "./control_plane.js";
 import { closeDetails, openDetails, refreshDetails } from "./details.js";
 import { isKnown, make, setText } from "./dom.js";
 import { NodeMap } from "./map.js";
@@ -32,10 +33,16 @@ function showTab(name) {
   element("kinds").hidden = name !== "resources";
   element("map").hidden = element("legend").hidden = name !== "map";
   element("list").hidden = element("columns").hidden = name === "map";
-  picker.disabled = name === "map" || name === "nodes";
+  element("control-plane").hidden = name !== "controlPlane";
+  element("overview").hidden = search.disabled = name === "controlPlane";
+  picker.disabled = ["map", "nodes", "controlPlane"].includes(name);
   polls.abort();
   polls = new AbortController();
   showView(VIEWS[name]);
+  if (name === "controlPlane") {
+    closeDetails();
+    followControlPlane(element("control-plane"), polls.signal);
+  }
   if (name === "services") followServices(picker.value, showTable, polls.signal);
   if (name !== "resources") return;
   followKinds(element("kinds"), picker.value, showKind, polls.signal);

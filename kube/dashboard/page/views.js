@@ -114,6 +114,7 @@ export const VIEWS = {
   map: MAP,
   events: EVENTS,
   resources: RESOURCES,
+  controlPlane: { ...RESOURCES, title: "Control plane" },
 };
 
 const SIZES = [13, 11, 9, 7, 5, 3];

@@ -183,6 +183,17 @@ class EndpointPool:
             return min(connected, key=lambda each: each.retry_at)
         raise UnreachableError(self.addresses, self._connect_error)
 
+    async def connect_endpoint(self, index: int) -> Endpoint:
+        """Returns one particular endpoint, even if it is backing off. Raises UnreachableError or StoppedError."""
+        if self._tasks.closed:
+            raise StoppedError
+        endpoint = self._all[index]
+        if not endpoint.is_connected:
+            await wait_for_task(self._start_connecting(endpoint))
+        if not endpoint.is_connected:
+            raise UnreachableError((endpoint.address,), self._connect_error)
+        return endpoint
+
     def _start_connecting(self, endpoint: Endpoint) -> "asyncio.Task[None]":
         if endpoint.connecting is None or endpoint.connecting.done():
             endpoint.connecting = self._tasks.start(self._connect(endpoint), name="connect")

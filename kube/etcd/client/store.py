@@ -308,6 +308,17 @@ class Etcd3Store(StoreClient):
             errors=tuple(status.errors),
         )
 
+    async def check_endpoint(self, index: int) -> str:
+        """Returns the problems that one of the configured endpoints reports, or "". Raises StoreError."""
+        endpoint = await self._client.endpoints.connect_endpoint(index)
+        try:
+            status = await self._client.call_endpoint(
+                endpoint, MAINTENANCE + "Status", messages.StatusRequest()
+            )
+        except PermissionDeniedError:  # a member without a leader would have failed the call before that
+            return ""
+        return ", ".join(status.errors)
+
     async def _count_keys(self) -> int:
         prefix = self.config.prefix
         for scope in iter_shared_scopes(prefix, Scope(prefix + b"/", b"")):

@@ -14,9 +14,9 @@ from kube.etcd.server.page_router import MakePage, Query
 from kube.store.errors import StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
+from kube.store.metrics import RAFT_METRICS
 
 _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] = (
-    ("etcd_server_has_leader", "gauge", "Whether a leader exists.", lambda status: int(status.leader != 0)),
     (
         "etcd_server_is_leader",
         "gauge",
@@ -28,12 +28,6 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
         "gauge",
         "Whether this member is a learner.",
         lambda status: int(status.is_learner),
-    ),
-    (
-        "etcd_server_proposals_applied_total",
-        "gauge",
-        "Entries of the log that are applied.",
-        lambda status: status.raft_applied_index,
     ),
     (
         "etcd_mvcc_db_total_size_in_bytes",
@@ -56,7 +50,7 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
         lambda status: status.compact_revision,
     ),
 )
-"""The exported metrics as (etcd's name, type, help text, getter)."""
+"""The metrics of one member, as (etcd's name, type, help text, getter)."""
 
 
 def build_http_endpoint_handlers(store: LocalStore) -> dict[str, MakePage]:
@@ -78,9 +72,10 @@ async def _serve_metrics(store: LocalStore, _: Query) -> SimpleHttpResponse:
         status = await store.status()
     except StoreError as error:
         return SimpleHttpResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, error.message.encode())
+    samples = [(name, kind, text, read(store.front)) for name, kind, text, read in RAFT_METRICS]
+    samples += [(name, kind, text, read(status)) for name, kind, text, read in _METRICS]
     lines = [
-        f"# HELP {name} {text}\n# TYPE {name} {kind}\n{name} {read(status)}\n"
-        for name, kind, text, read in _METRICS
+        f"# HELP {name} {text}\n# TYPE {name} {kind}\n{name} {value}\n" for name, kind, text, value in samples
     ]
     return SimpleHttpResponse(
         HTTPStatus.OK,

@@ -1,0 +1,1 @@
+"""The report at ``/debug/control-plane``. Nothing here runs or is imported until a client asks for it."""

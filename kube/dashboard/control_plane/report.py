@@ -1,0 +1,101 @@
+"""Builds the report from two samples of the cluster's counters.
+
+The server computes the rates, because it needs them to choose the busiest of thousands of kubelets and watches.
+"""
+
+import asyncio
+import math
+from typing import Final
+
+import msgspec
+
+from kube.actors.runtime.system import ActorSystem
+from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.dashboard.control_plane.actors import ActorGroup, ActorSampler
+from kube.dashboard.control_plane.store import StoreReport, describe_store
+from kube.dashboard.control_plane.watches import Watches, WatchSampler
+from kube.store.kv import Store
+
+_MIN_INTERVAL_SECONDS: Final = 0.5
+"""A report is reused for this long, which limits the cost of many readers."""
+_MAX_INTERVAL_SECONDS: Final = 15.0
+"""An older sample says little about the present, so a request then takes two new ones."""
+
+
+class ThrottledWrites(msgspec.Struct, frozen=True, rename="camel"):
+    backlog: str
+    resource: str
+    writes_per_second: float
+
+
+class Report(msgspec.Struct, frozen=True, rename="camel"):
+    """The dashboard's guide documents all fields."""
+
+    seconds: float
+    requests_per_second: float
+    writes_per_second: float
+    revisions_per_second: float
+    pending_writes: int
+    throttled: list[ThrottledWrites]
+    store: StoreReport
+    actors: ActorGroup
+    kubelets: ActorGroup
+    watches: Watches
+
+
+class ControlPlaneReporter:
+    """Serves one instance of the API server."""
+
+    def __init__(self, system: ActorSystem, store: Store, backend: VerbDispatcher) -> None:
+        self._backpressure = system.backpressure
+        self._store = store
+        self._backend = backend
+        self._stopwatch = system.stopwatch
+        self._actors = ActorSampler(system)
+        self._watches = WatchSampler()
+        self._lock = asyncio.Lock()
+        self._totals: dict[str, int] = {}
+        self._sampled_at = -math.inf
+        self._encoded = b""
+
+    async def render(self) -> bytes:
+        """Returns the report as JSON."""
+        async with self._lock:
+            age = self._stopwatch() - self._sampled_at
+            if age > _MAX_INTERVAL_SECONDS or not self._encoded:
+                self._encoded = b""
+                await self._sample()
+                await asyncio.sleep(_MIN_INTERVAL_SECONDS)
+            if age >= _MIN_INTERVAL_SECONDS or not self._encoded:
+                self._encoded = msgspec.json.encode(await self._sample())
+            return self._encoded
+
+    async def _sample(self) -> Report:
+        store = await describe_store(self._store)
+        now = self._stopwatch()
+        seconds = max(now - self._sampled_at, _MIN_INTERVAL_SECONDS)
+        self._sampled_at = now
+        previous, self._totals = self._totals, {}
+
+        def compute_rate(name: str, total: int, initial: int = 0) -> float:
+            self._totals[name] = total
+            return round(max(0, total - previous.get(name, initial)) / seconds, 1)
+
+        writes, revision = self._backpressure.writes, store.revision
+        kubelets, actors = self._actors.sample(seconds)
+        return Report(
+            seconds=round(seconds, 3),
+            requests_per_second=compute_rate("requests", self._backend.requests),
+            writes_per_second=compute_rate("writes", writes.started),
+            revisions_per_second=0.0 if revision is None else compute_rate("revisions", revision, revision),
+            pending_writes=writes.started - writes.finished,
+            throttled=[
+                ThrottledWrites(stage, resource, rate)
+                for stage, (total, resource) in self._backpressure.throttled_writes.items()
+                if (rate := compute_rate(f"throttled by {stage}", total))
+            ],
+            store=store,
+            actors=actors,
+            kubelets=kubelets,
+            watches=self._watches.sample(self._backend.open_watches.values(), seconds),
+        )

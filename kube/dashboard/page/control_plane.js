@@ -1,0 +1,226 @@
+// The Control plane tab: the path of a write, what holds it up, and the tables of actors, members and watches.
+
+import { poll, read } from "./api.js";
+import { count, make } from "./dom.js";
+
+const PAUSE = 1000;
+const MOST_FINDINGS = 6;
+const BACKLOGS = {
+  apiServer: "the API server",
+  store: "the store",
+  watches: "the watch streams",
+  scheduler: "the scheduler",
+  controllers: "a controller",
+  kubelets: "the kubelets",
+  events: "the recording of Events",
+};
+const STAGE_BY_PATH = [
+  [/^\/api-server/, "apiServer"],
+  [/^\/store-/, "store"],
+  [/^\/scheduler/, "scheduler"],
+  [/^\/controller-manager/, "controllers"],
+  [/^\/kubelet-/, "kubelets"],
+];
+const RECEIVER_ORDER = ["clients", "scheduler", "controllers", "kubelets", "apiServer"];
+const HEALTH_BY_PROBLEM = { slow: "unready", failing: "failing" };
+const HEALTH_BY_ROLE = { leader: "running", follower: "running", stopped: "failing", unknown: "completed" };
+
+const number = (value) => value?.toLocaleString("en", { maximumFractionDigits: value < 10 ? 1 : 0 }) ?? "–";
+const percent = (fraction) => `${number(100 * fraction)} %`;
+const small = (text) => make("small", {}, text);
+const stageOf = ({ path, isApplication }) =>
+  isApplication ? "clients" : STAGE_BY_PATH.find(([pattern]) => pattern.test(path))?.[1];
+const clientOf = ({ user, userAgent }) => userAgent || user.replace(/^system:/, "");
+const healthOfMember = ({ role }) => HEALTH_BY_ROLE[role] ?? "waiting";
+
+function describeLag({ unreadEvents, revisionsBehind }) {
+  const unread = count(unreadEvents, "event");
+  return revisionsBehind ? `${unread} and ${count(revisionsBehind, "revision")}` : unread;
+}
+
+function describeProblem({ path, problem, state, busy, depth, queued, restarts, lastFailure }) {
+  const name = `The actor ${path.slice(1)}`;
+  if (problem === "slow" && queued) return `${name} is slow: its work queue holds ${count(queued, "item")}.`;
+  if (problem === "slow") return `${name} is slow: ${percent(busy)} busy, with ${count(depth, "message")} waiting.`;
+  if (state === "stopped") return `${name} was stopped after ${count(restarts, "restart")}. ${lastFailure}`;
+  return `${name} has crashed (${count(restarts, "restart")}). ${lastFailure}`;
+}
+
+/** Returns what is wrong as sentences, failures first. Each names the stage of the diagram that it marks. */
+function listFindings({ store, throttled, actors, kubelets, watches }) {
+  const findings = [];
+  const add = (stage, health, text) => findings.push({ stage, health, text });
+  if (store.problem) add("store", "failing", `The store is failing: ${store.problem}.`);
+  const leader = !store.problem && store.members.find(({ role }) => role === "leader");
+  const leads = leader ? ` Member ${leader.id} leads in term ${leader.term}.` : "";
+  for (const { id, role } of store.members)
+    if (role === "stopped") add("store", "unready", `Store member ${id} is stopped.${leads}`);
+  for (const { backlog, resource, writesPerSecond } of throttled) {
+    const text = `Writes of ${resource} are throttled by a backlog in ${BACKLOGS[backlog]}`;
+    const stage = backlog === "events" ? "kubelets" : backlog;
+    add(stage, "unready", `${text}: ${number(writesPerSecond)} a second are delayed.`);
+  }
+  for (const actor of [...actors.items, ...kubelets.items])
+    if (actor.problem) add(stageOf(actor), HEALTH_BY_PROBLEM[actor.problem], describeProblem(actor));
+  for (const watch of watches.items.filter(({ isBehind }) => isBehind))
+    add("watches", "unready", `A watch of ${watch.resource} by ${clientOf(watch)} is ${describeLag(watch)} behind.`);
+  return findings.sort((one, other) => (other.health === "failing") - (one.health === "failing"));
+}
+
+function drawFindings(findings) {
+  const shown = findings.slice(0, MOST_FINDINGS);
+  if (findings.length > shown.length) shown.push({ health: "completed", text: "The tables mark more." });
+  if (!shown.length) shown.push({ health: "running", text: "No backlog or failure was found." });
+  return shown.map(({ health, text }) => make("li", { "data-health": health }, text));
+}
+
+function drawEdge(rate, unit) {
+  const edge = make("div", { className: rate ? "edge" : "edge idle" }, make("b", {}, number(rate)), make("i"));
+  edge.append(small(`${unit}/s`));
+  edge.style.setProperty("--thickness", `${Math.round(1 + 1.5 * Math.log10(1 + rate))}px`);
+  return edge;
+}
+
+function drawDiagram(report, findings) {
+  const { store, actors, kubelets, watches } = report;
+  function drawStage(name, title, ...content) {
+    const box = make("div", { className: "stage", "data-stage": name }, make("h3", {}, title), ...content);
+    const finding = findings.find(({ stage }) => stage === name);
+    if (finding) box.dataset.health = finding.health;
+    return box;
+  }
+  function describeWaiting(name, absent = "not in this process") {
+    const own = actors.items.filter((actor) => stageOf(actor) === name);
+    if (!own.length && actors.count === actors.items.length) return absent;
+    return `${number(own.reduce((sum, { depth, queued }) => sum + depth + queued, 0))} waiting`;
+  }
+  const members = store.members.map((member) => {
+    const label = `#${member.id.slice(0, 4)} ${member.role}`;
+    return make("p", { className: member.role, "data-health": healthOfMember(member) }, label);
+  });
+  const receivers = [
+    ["scheduler", "Scheduler", describeWaiting("scheduler")],
+    ["controllers", "Controllers", describeWaiting("controllers")],
+    ["kubelets", count(kubelets.count, "kubelet"), `${number(kubelets.depth)} waiting`],
+    ["clients", "Applications", describeWaiting("clients", "and this page")],
+  ].flatMap(([name, title, note]) => [
+    drawEdge(watches.eventsPerSecond[name], "events"),
+    drawStage(name, title, small(note)),
+  ]);
+  const watchCounts = [`${number(watches.count)} open`, `${number(watches.behind)} behind`];
+  return [
+    drawStage("writers", "Clients", small(report.throttled.length ? "throttled" : "and components")),
+    drawEdge(report.requestsPerSecond, "requests"),
+    drawStage("apiServer", "API server", small(`${count(report.pendingWrites, "write")} pending`)),
+    drawEdge(report.writesPerSecond, "writes"),
+    drawStage("store", "Store", members, small(store.problem || `revision ${number(store.revision)}`)),
+    drawEdge(report.revisionsPerSecond, "revisions"),
+    drawStage("watches", "Watch streams", watchCounts.map(small)),
+    make("div", { className: "receivers" }, receivers),
+  ];
+}
+
+function drawRow(health, name, ...cells) {
+  const drawCell = (cell) => make("td", { className: cell === "0" ? "zero" : "" }, cell);
+  return make("tr", { "data-health": health }, make("th", { scope: "row" }, name), cells.map(drawCell));
+}
+
+function drawGauge(fraction, ...text) {
+  const gauge = make("span", { className: fraction >= 0.0005 ? "gauge" : "gauge zero" }, text);
+  gauge.style.setProperty("--filled", `${100 * Math.min(1, fraction)}%`);
+  return gauge;
+}
+
+/** The API server passes its own `rate`, because requests bypass its mailbox and its handler. */
+function drawActor(actor, name, level, rate) {
+  const { state = "running", depth, capacity, queued, busy, lastFailure } = actor;
+  const notes = [actor.isApplication && actor.kind, state !== "running" && state, queued && `${number(queued)} queued`];
+  const row = drawRow(
+    HEALTH_BY_PROBLEM[actor.problem] ?? (state === "running" ? "running" : "completed"),
+    [name, " ", small(notes.filter(Boolean).join(" · ")), lastFailure ? make("p", {}, lastFailure) : null],
+    drawGauge(depth / capacity, number(depth), small(` / ${number(capacity)}`)),
+    rate ?? number(actor.messagesPerSecond),
+    rate ? "–" : drawGauge(busy, percent(busy)),
+    number(actor.restarts),
+  );
+  row.style.setProperty("--level", level);
+  return row;
+}
+
+function drawActors({ actors, kubelets, requestsPerSecond }) {
+  const levels = new Map();
+  const rows = actors.items
+    .toSorted((one, other) => other.isApplication - one.isApplication)
+    .map((actor) => {
+      const { path } = actor;
+      const parent = path.slice(0, path.lastIndexOf("/"));
+      // An actor whose parent is not listed shows its whole path.
+      const level = (levels.get(parent) ?? -1) + 1;
+      levels.set(path, level);
+      const rate = path === "/api-server" ? [number(requestsPerSecond), small(" requests")] : undefined;
+      return drawActor(actor, path.slice(level ? parent.length + 1 : 1), level, rate);
+    });
+  if (kubelets.count) rows.push(drawActor(kubelets, `${count(kubelets.count, "kubelet")} in total`, 0));
+  return [...rows, ...kubelets.items.map((actor) => drawActor(actor, actor.path.slice(1), 1))];
+}
+
+function drawMember(member) {
+  const { id, role, term, appliedIndex, lag } = member;
+  const shown = role === "leader" ? make("b", {}, role) : role;
+  return drawRow(healthOfMember(member), id, shown, number(term), number(appliedIndex), number(lag));
+}
+
+function drawWatches({ items }) {
+  const rank = ({ isBehind, receiver }) => (isBehind ? -1 : RECEIVER_ORDER.indexOf(receiver));
+  return items
+    .toSorted((one, other) => rank(one) - rank(other))
+    .map((watch) =>
+      drawRow(
+        watch.isBehind ? "unready" : "running",
+        [clientOf(watch), " ", small(watch.userAgent && watch.user)],
+        [watch.resource, " ", small(`${watch.namespace && `in ${watch.namespace}`} ${watch.selector}`)],
+        number(watch.eventsPerSecond),
+        watch.unreadEvents || watch.revisionsBehind ? describeLag(watch) : "0",
+      ),
+    );
+}
+
+/** Replaces only the children that differ, so that the user can select the text of the others. */
+function update(selector, children) {
+  const parent = document.querySelector(selector);
+  for (const [index, child] of children.entries()) {
+    const old = parent.children[index];
+    if (!old) parent.append(child);
+    else if (!old.isEqualNode(child)) old.replaceWith(child);
+  }
+  while (parent.children.length > children.length) parent.lastChild.remove();
+}
+
+function draw(report) {
+  const findings = listFindings(report);
+  update("#diagram", drawDiagram(report, findings));
+  update("#findings", drawFindings(findings));
+  update("#actors tbody", drawActors(report));
+  update("#members tbody", report.store.members.map(drawMember));
+  update("#watches tbody", drawWatches(report.watches));
+  for (const name of ["actors", "watches"]) {
+    const { count: total, items } = report[name];
+    update(`#${name} h2`, [small(total > items.length ? `the ${items.length} busiest of ${number(total)}` : "")]);
+  }
+}
+
+/** Keeps the tab up to date until the signal aborts. */
+export function followControlPlane(section, signal) {
+  async function refresh() {
+    try {
+      const timeout = AbortSignal.timeout(10 * PAUSE);
+      draw(await (await read("debug/control-plane", { signal: timeout })).json());
+      section.classList.remove("stale");
+    } catch ({ message }) {
+      section.classList.add("stale");
+      update("#findings", drawFindings([{ health: "failing", text: `The cluster does not respond: ${message}` }]));
+    }
+  }
+  section.classList.add("stale");
+  poll(signal, refresh, PAUSE);
+}

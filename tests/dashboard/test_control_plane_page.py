@@ -1,0 +1,117 @@
+"""What the Control plane tab shows of each kind of trouble, in a real browser."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+
+from kube import Cluster
+from kube.api.types.core_v1 import ConfigMap
+from kube.base.concurrency.tasks import TaskOwner
+from tests.dashboard.browser import Browser
+from tests.dashboard.test_control_plane import Worker, create_maps
+from tests.dashboard.test_dashboard import HOSTILE, LOCAL, TEXT, browsing, click, serving
+
+pytestmark = pytest.mark.long
+
+UPDATES = "performance.getEntriesByName(new URL('debug/control-plane', location).href).length"
+ROW = "[...document.querySelectorAll(arguments[0])].map(row => [...row.cells].map(cell => cell.textContent.trim()))"
+MARKED = "return document.querySelector(`[data-stage=${arguments[0]}]`).dataset.health"
+
+
+@asynccontextmanager
+async def showing_tab(cluster: Cluster) -> AsyncIterator[Browser]:
+    async with serving(cluster) as page, browsing() as browser:
+        await browser.open(page.link)
+        await click(browser, "#views button", "Control plane")
+        await browser.until(TEXT, "#findings", "No backlog or failure")
+        yield browser
+
+
+async def expect_finding(browser: Browser, text: str) -> None:
+    """The page updates once a second. Counting three updates instead of seconds also works on a busy machine."""
+    before = await browser.run(f"return {UPDATES}")
+    script = f"({TEXT} || {UPDATES} > {before + 3}) && document.querySelector('#findings').textContent"
+    assert text in await browser.until(script, "#findings", text)
+
+
+async def read_rows(browser: Browser, table: str) -> dict[str, list[str]]:
+    return {name: cells for name, *cells in await browser.run(f"return {ROW}", f"#{table} tbody tr")}
+
+
+async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> None:
+    async with Cluster(nodes=2, replicas=3, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        store = cluster.store
+        first = store.leader
+        await store.stop_member(first)
+        await expect_finding(browser, f"Store member {first} is stopped. Member ")
+        second = store.leader
+        members = await read_rows(browser, "members")
+        assert (members[str(first)][0], members[str(second)][0]) == ("stopped", "leader")
+
+        await store.stop_member(second)
+        await browser.call("POST", "/refresh")
+        await click(browser, "#views button", "Control plane")
+        await expect_finding(browser, "no quorum")
+        assert await browser.run(MARKED, "store") == "failing"
+
+
+async def test_the_page_shows_a_watcher_that_stops_reading() -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        async with cluster.client.watch(ConfigMap, label_selector="app=web") as watch:
+            await create_maps(cluster, 2)
+            await expect_finding(browser, "A watch of configmaps by kubernetes-admin is 2 events behind")
+            assert await browser.run(MARKED, "watches") == "unready"
+            await browser.until(TEXT, "#watches tbody tr", "app=web")
+            await anext(watch)
+            await anext(watch)
+            await browser.until(TEXT, "[data-stage=watches]", "0 behind")
+        assert await browser.complaints() == []
+
+
+async def test_the_page_shows_a_slow_actor() -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        cluster.system.spawn(Worker, name="idle")
+        slow, done = cluster.system.spawn(Worker, name="mailer"), asyncio.Event()
+        for _ in range(3):
+            slow.tell(done)
+        await expect_finding(browser, "The actor mailer is slow")
+        await browser.until(TEXT, "#findings", "100 % busy, with 2 messages waiting")
+        actors = await read_rows(browser, "actors")
+        assert actors["mailer Worker"] == ["2 / 16", "0", "100 %", "0"]
+        assert actors["idle Worker"] == ["0 / 16", "0", "0 %", "0"]
+        assert actors["api-server"][1].endswith("requests")
+        done.set()
+
+
+async def test_the_page_shows_a_crashing_actor_even_after_its_supervisor_gives_up() -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        crashing = cluster.system.spawn(Worker, name="<img src=x>")
+        for _ in range(2):
+            crashing.tell(ValueError(HOSTILE))
+        await expect_finding(browser, f"<img src=x> has crashed (2 restarts). ValueError: {HOSTILE}")
+        for _ in range(4):
+            crashing.tell(OSError("last"))
+        await crashing.wait_stopped()
+        await expect_finding(browser, "was stopped after 5 restarts. OSError: last")
+        assert await browser.run("return document.querySelectorAll('script, img').length") == 2
+        assert await browser.complaints() == []
+
+
+async def test_the_page_shows_writers_that_a_backlog_throttles() -> None:
+    async def create_pods() -> None:
+        spec = {"containers": [{"name": "app", "image": "app"}]}
+        while True:
+            await cluster.client.create(
+                {"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "web-"}, "spec": spec}
+            )
+
+    async with (
+        Cluster(nodes=20, **LOCAL) as cluster,
+        showing_tab(cluster) as browser,
+        TaskOwner("writers") as tasks,
+    ):
+        for _ in range(100):
+            tasks.start(create_pods(), name="writer")
+        await expect_finding(browser, "Writes of pods are throttled by a backlog in ")
