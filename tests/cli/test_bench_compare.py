@@ -110,6 +110,7 @@ def test_a_verdict_changes_at_the_documented_limits(factor, error, fields, verdi
 )
 def test_samples_are_paired_only_if_they_are_of_the_same_turns(first, second, change):
     assert compare.compare(first, second).summary[1][4] == change
+    assert (compare.PAIRED_CHANGE in compare.compare(first, second).notes) == (change == "+50.0 %")
 
 
 @pytest.mark.parametrize(

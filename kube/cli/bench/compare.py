@@ -35,6 +35,10 @@ METHOD = (
     "so times and rates must differ by more than a factor of 3, and sizes and counts by more than 10 percent. If the "
     "machine was busy, only sizes, counts and CPU times get a verdict. Rows that explain others get none."
 )
+PAIRED_CHANGE = (
+    "The change is the median of the changes within each turn. Before and after are medians over all turns, "
+    "so they can disagree with it if the machine's speed varied."
+)
 DRIFT = "drift could explain the change"
 SCATTER = "its runs vary too much"
 AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
@@ -167,6 +171,12 @@ def compare(before: Result, after: Result) -> Result:
     for side, alone in (("first", _rows_only_in(before, after)), ("second", _rows_only_in(after, before))):
         if alone and not invalid:
             notes.append(f"Only the {side} result has: {'; '.join(alone)}.")
+    if any(
+        _format_change(first, second, is_paired=have_alternated(before, after))
+        != _format_change(first, second, is_paired=False)
+        for first, second, *_ in changes
+    ):
+        notes.append(PAIRED_CHANGE)
     doubts = {each.doubt for each in changes}
     if "too few runs" in doubts:
         notes.append(f"To tell a change from noise, a row needs {LEAST_RUNS} runs or turns on each side.")
