@@ -248,24 +248,15 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     is_detached: bool,
     path: Path | None,
     merge: bool,
-    runtime: str,
-    plain_http: tuple[str, ...],
-    registry_mirrors: dict[str, list[str]],
-    controllers: tuple[str, ...],
     dns_upstreams: tuple[str, ...],
-    publish: tuple[str, ...],
-    load_balancers: bool,
     files: tuple[str, ...],
     recursive: bool,
     programs: tuple[str, ...],
     programs_file: Path | None,
     simulation_file: Path | None,
     encryption_provider_config: Path | None,
-    runtime_config: dict[str, bool],
     scheduler_config: Path | None,
     service_cluster_ip_range: str | None,
-    enable_admission_plugins: tuple[str, ...],
-    disable_admission_plugins: tuple[str, ...],
     output: str,
     log_level: str,
     **others: Any,
@@ -280,22 +271,8 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         "nodes": nodes,
         "replicas": int(replicas),
         "listen": (host, port),
-        "runtime": runtime,
-        "plain_http": plain_http,
-        "registry_mirrors": registry_mirrors,
-        "test_bench": others.pop("test_bench"),
-        "controllers": controllers,
         "dns_upstreams": dns_upstreams or None,
-        "publish": publish,
-        "load_balancers": load_balancers,
-        "host_images": others.pop("host_images"),
-        "require_programs": others.pop("require_programs"),
-        "print_logs": others.pop("print_logs"),
         "image_dir": image_directory(),
-        "kubernetes_version": others.pop("kubernetes_version"),
-        "runtime_config": runtime_config,
-        "enable_admission_plugins": enable_admission_plugins,
-        "disable_admission_plugins": disable_admission_plugins,
     }
     if gates := others.pop("feature_gates"):
         settings["feature_gates"] = gates
@@ -323,7 +300,10 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     settings["tracing"] = load_tracing_options(
         others.pop("tracing_config_file"), others.pop("tracing_endpoint")
     )
-    settings["leader_election"] = build_election_config(**others)
+    settings["leader_election"] = build_election_config(
+        *map(others.pop, ("leader_elect", "lease_duration", "renew_deadline", "retry_period"))
+    )
+    settings |= others  # the remaining flags have the names of ClusterConfig's fields
     if encryption_provider_config is not None:
         settings["encryption"] = _read_encryption_config(encryption_provider_config)
     if scheduler_config is not None:
