@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from kube.apimachinery import serializer
-from kube.apimachinery.errors import ApiError, ConflictError
+from kube.apimachinery.errors import ApiError, ConflictError, get_error_source
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.cluster.manifest_changes import (
@@ -156,9 +156,7 @@ def _may_need_running_cluster(error: ApiError) -> bool:
 
 
 def _is_webhook_unavailable(error: Exception) -> bool:
-    return isinstance(error, ApiError) and any(
-        each in error.message for each in ("failed calling webhook", "conversion webhook for")
-    )
+    return isinstance(error, ApiError) and get_error_source(error) in ("webhook-call", "conversion-webhook")
 
 
 async def _read_digests(store: Store) -> set[str]:

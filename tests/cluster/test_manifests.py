@@ -154,3 +154,18 @@ async def test_the_remedy_for_an_immutable_change_works(tmp_path):
         await cluster.client.delete("pod/web", grace_period_seconds=0)
     async with Cluster(data_dir=tmp_path, manifests=build_pod(args=["two"])) as cluster:
         assert (await cluster.client.get("pod/web")).spec.containers[0].args == ("two",)
+
+
+@on_virtual_time
+async def test_a_restart_waits_for_a_conversion_webhook(caplog):
+    schema = "served: true, schema: {openAPIV3Schema: {type: object}}"
+    crd = """{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: sites.a.io},
+      spec: {group: a.io, scope: Namespaced, names: {kind: Site, plural: sites},
+      versions: [{name: v1, storage: true, SCHEMA}, {name: v2, storage: false, SCHEMA}],
+      conversion: {strategy: Webhook, webhook: {conversionReviewVersions: [v1],
+        clientConfig: {service: {namespace: default, name: absent}}}}}}""".replace("SCHEMA", schema)
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, crd, "{apiVersion: a.io/v1, kind: Site, metadata: {name: old}}", has_data=False)
+        for name in ("old", "new"):
+            await start(cluster, crd, {"apiVersion": "a.io/v2", "kind": "Site", "metadata": {"name": name}})
+    assert caplog.text.count("not applied yet") == 2

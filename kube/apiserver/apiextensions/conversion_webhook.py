@@ -15,7 +15,7 @@ from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_annotations, validate_labels
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, with_error_source
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES, enforce_body_limits
@@ -103,7 +103,7 @@ class _InvalidResponseError(Exception):
 
 
 def _conversion_error(message: str) -> ApiError:
-    return ApiError(500, "", message)
+    return with_error_source(ApiError(500, "", message), "conversion-webhook")
 
 
 def _encode_in_batches(objects: Sequence[CustomObject]) -> list[list[msgspec.Raw]]:

@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, get_error_source
 from kube.sdk.client import Client
 
 _FALLBACK_MANAGER: Final = "kube-up"
@@ -20,7 +20,8 @@ class LenientApplyClient(Client):
             try:
                 return await super()._patch_target(kind, patch, **options)
             except ApiError as error:
-                if error.code != 500 or error.reason:  # only a patch that can't be merged has no reason
+                # A patch that can't be merged has neither a reason nor a source.
+                if error.code != 500 or error.reason or get_error_source(error):
                     raise
         write = self.create if live is None else self.update
         return await write(patch, dry_run=options["dry_run"], field_manager=_FALLBACK_MANAGER, **where)
