@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from kube.actors.runtime.ask import HANDLING
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
 from kube.actors.runtime.ref import Ref
@@ -142,6 +143,8 @@ def _send_messages_in_order(messages: Iterable[Tell]) -> Awaitable[None] | None:
 
 async def _send_with_backpressure(messages: Iterable[Tell]) -> None:
     """Sends messages in order, waiting whenever a mailbox is full."""
+    # The receiver may have started the informer's task. It does not wait for that task, so this is no deadlock.
+    HANDLING.set(None)
     for ref, message in messages:
         with contextlib.suppress(ActorStoppedError):  # an actor that has stopped needs no message
             await ref.tell_wait(message)

@@ -6,6 +6,7 @@ import pytest
 
 from kube import ConfigurationError
 from kube.actors.runtime.errors import UnrecoverableError
+from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.coordination_v1 import Lease
 from kube.base.clock import LoopClock
@@ -79,3 +80,17 @@ async def test_a_control_plane_stops_only_its_own_nodes_that_get_a_new_owner():
         api.put(build_node("taken-back"))
         await asyncio.sleep(1)
     assert stopped == ["taken"]
+
+
+@on_virtual_time
+async def test_the_takeover_watcher_handles_more_nodes_than_its_mailbox_holds():
+    _, client = create_api(*(build_node(f"node-{number}") for number in range(10)))
+    async with ActorSystem(clock=LoopClock(EPOCH)) as system:
+        system.components.spawn(
+            lambda: node_owner.TakeoverWatcher(client, bool, pytest.fail),
+            name="takeovers",
+            mailbox=MailboxSpec(capacity=2),
+        )
+        await asyncio.sleep(1)
+        (info,) = system.describe()
+    assert (info.restarts, info.handled) == (0, 11)
