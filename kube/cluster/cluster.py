@@ -97,6 +97,8 @@ T = TypeVar("T")
 _MANIFEST_MODULES: Final = ("kube.cluster.manifests", "kube.apimachinery.yaml.document")
 _PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
 _RESTART_MODULES: Final = ("kube.cluster.directory", "kube.cluster.peers", "kube.cluster.volume_files")
+_COMPONENTS_STOP_SECONDS: Final = 6.0
+"""Without a quorum, up to three leaders each try in vain for a second to release their Lease."""
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
@@ -434,7 +436,7 @@ class Cluster:
                 parts.callback(self.published.clear)
                 parts.push_async_callback(self._host_access.aclose)
             if system is not None:
-                parts.push_async_callback(system.stop)
+                parts.push_async_callback(system.stop, _COMPONENTS_STOP_SECONDS)
             parts.push_async_callback(self._cluster_store.stop_etcd_server)
             if machines is not None:
                 parts.push_async_callback(machines.shared.broadcaster.aclose)
