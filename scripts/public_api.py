@@ -24,7 +24,13 @@ PUBLIC = (
 API_TYPES = re.compile(r"kube\.api\.types\.\w+|kube\.apimachinery\.meta\.v1")
 INTERNAL: dict[str, set[str] | EllipsisType] = {
     "Cluster": {"component_transport", "node_parts", "reader"},
-    "ActorSystem": {"isolate_application", "stop_application", "on_actor_stopped", "on_root_failed"},
+    "ActorSystem": {
+        "isolate_application",
+        "stop_application",
+        "on_actor_stopped",
+        "on_root_failed",
+        "walk_cells",
+    },
     "BlockingClient": {"__init__"},
     "Context": {"__init__", "track_work_queue"},
     "Dashboard": {"handle"},

@@ -201,7 +201,7 @@ async def test_requests_in_the_mailbox_of_a_crashed_member_are_applied_once(one:
     writing = [asyncio.create_task(one.store.put(b"k%d" % number, b"v")) for number in range(3)]
     await asyncio.sleep(0)
     assert one.refs[0].depth == 3
-    cell = next(cell for cell in one.system._walk_cells() if cell.ref is one.refs[0])
+    cell = next(cell for cell in one.system.walk_cells() if cell.ref is one.refs[0])
     cell.fail(RuntimeError("a bug"))
     await asyncio.gather(*writing)
     found = (await one.store.range(b"k", b"l")).kvs

@@ -277,7 +277,7 @@ async def test_a_member_that_crashes_while_it_settles_comes_back_with_what_was_a
         writing = [asyncio.ensure_future(store.optimistic_put(b"k%d" % n, b"v", 0)) for n in range(300)]
         await until(lambda: any(task.done() for task in writing))
         leader = world.refs[store.leader - 1]
-        next(cell for cell in world.system._walk_cells() if cell.ref is leader).fail(RuntimeError("a bug"))
+        next(cell for cell in world.system.walk_cells() if cell.ref is leader).fail(RuntimeError("a bug"))
         assert all(result.succeeded for result in await asyncio.gather(*writing))
         before = await store.hash_kv()
     async with running(on_disk(tmp_path, 3)) as world:
@@ -377,7 +377,7 @@ async def test_a_member_that_restarts_while_a_snapshot_is_on_its_way_writes_the_
         store = world.store
         slow.go.clear()
         await fill(store, b"a", 600)
-        next(cell for cell in world.system._walk_cells() if cell.ref is world.refs[0]).fail(
+        next(cell for cell in world.system.walk_cells() if cell.ref is world.refs[0]).fail(
             RuntimeError("a bug")
         )
         await store.put(b"k", b"v")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import aiohttp
 import pytest
+from msgspec.structs import replace
 
 from kube import Cluster
 from kube.actors import Actor, MailboxSpec
@@ -19,7 +20,7 @@ from kube.actors.controller import ControllerActor
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ComponentStatus, ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from tests.dashboard.test_dashboard import LOCAL, STILL
+from tests.dashboard.test_dashboard import LOCAL, STILL, pod
 from tests.e2e.harness import REPOSITORY
 from tests.platforms.home import home_variables
 from tests.store.etcd_cluster import run_etcd_cluster
@@ -106,7 +107,6 @@ async def test_a_stalled_http_watch_is_listed_among_many_until_it_closes() -> No
         assert watch["unreadEvents"] > 0
         assert watch["revisionsBehind"] > 0
         assert len(report["watches"]["items"]) == 50
-        assert (report["kubelets"]["count"], len(report["kubelets"]["items"])) == (60, 5)
         assert "hunter22" not in json.dumps(report)
         documented = set(re.findall(r"`(\w+)`", GUIDE.read_text(encoding="utf-8")))
         assert set(re.findall(r'"(\w+)":', json.dumps(report))) <= documented
@@ -115,7 +115,10 @@ async def test_a_stalled_http_watch_is_listed_among_many_until_it_closes() -> No
 
 @pytest.mark.long
 async def test_rates_add_up_to_the_work_that_was_done() -> None:
-    async with Cluster(tokens=TOKENS, **STILL) as cluster, cluster.client.watch(ConfigMap):
+    async with (
+        Cluster(tokens=TOKENS, **STILL | {"controllers": ()}) as cluster,
+        cluster.client.watch(ConfigMap),
+    ):
         for count in (20, 10):
             before = await read_report(cluster, lambda report: not report["requestsPerSecond"])
             await create_maps(cluster, count)
@@ -124,6 +127,17 @@ async def test_rates_add_up_to_the_work_that_was_done() -> None:
             rates.append(report["watches"]["eventsPerSecond"]["clients"])
             assert [round(rate * report["seconds"]) for rate in rates] == [count] * 3
             assert report["requestsPerSecond"] >= report["writesPerSecond"]
+
+
+@pytest.mark.long
+async def test_kubelets_are_summed_up_and_the_active_ones_listed() -> None:
+    async with Cluster(tokens=TOKENS, nodes=8, **LOCAL) as cluster:
+        for node in ("node-7", "node-2"):
+            await read_report(cluster, lambda report: not report["kubelets"]["items"])
+            await cluster.client.create(replace(pod(node), spec=replace(pod(node).spec, node_name=node)))
+            kubelets = (await read_report(cluster, lambda report: report["kubelets"]["items"]))["kubelets"]
+            assert (kubelets["count"], kubelets["capacity"]) == (8, 8 * 256)
+            assert f"/kubelet-{node}" in [each["path"] for each in kubelets["items"]]
 
 
 async def test_a_controller_whose_keys_wait_in_its_work_queue_is_slow() -> None:

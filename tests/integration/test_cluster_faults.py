@@ -155,7 +155,7 @@ async def ready(cluster: Cluster, name: str, replicas: int) -> None:
 
 
 def fail(cluster: Cluster, path: str) -> None:
-    cell = next(cell for cell in cluster.system._walk_cells() if cell.path == path)
+    cell = next(cell for cell in cluster.system.walk_cells() if cell.path == path)
     cell.fail(RuntimeError("a bug"))
 
 

@@ -5,6 +5,7 @@ cells of the actor's children.
 import asyncio
 from collections.abc import Awaitable, Callable, Container, Coroutine
 from contextvars import copy_context
+from copy import copy
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
@@ -18,7 +19,7 @@ from kube.actors.runtime.errors import (
     UnrecoverableError,
     format_failure,
 )
-from kube.actors.runtime.introspection import ActorInfo, copy_info
+from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import ActorState, Restart, Strategy
@@ -93,7 +94,7 @@ class ActorCell:
         info, depth = self.info, len(self.mailbox.queue)
         info.state, info.depth, info.dead_letters = self.state.value, depth, self.mailbox.dead_letters
         info.high_water = max(info.high_water, depth)
-        info = copy_info(info)
+        info = copy(info)
         if self.turns.awaiting_since is not None:
             info.busy += self.system.stopwatch() - self.turns.awaiting_since
         if self.count_queued is not None:

@@ -1,9 +1,8 @@
 """Exposes the state of a system's actors as a snapshot, as metrics and as a text tree."""
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from functools import partial
-from operator import attrgetter
 from typing import Final
 
 from kube.actors.runtime.supervision import ActorState
@@ -48,14 +47,6 @@ class ActorInfo:
     @property
     def is_alive(self) -> bool:
         return self.state != ActorState.STOPPED.value
-
-
-_get_fields: Final = attrgetter(*(field.name for field in fields(ActorInfo)))
-
-
-def copy_info(info: ActorInfo) -> ActorInfo:
-    """Copies several times faster than ``copy.copy``, which matters with thousands of kubelets."""
-    return ActorInfo(*_get_fields(info))
 
 
 def format_tree(actors: Iterable[ActorInfo]) -> str:

@@ -150,7 +150,7 @@ class ActorSystem:
 
     def describe(self) -> tuple[ActorInfo, ...]:
         """Return a snapshot of all actors except the root, with parents before children and siblings in start order."""
-        return tuple(cell.describe() for cell in self._walk_cells())
+        return tuple(cell.describe() for cell in self.walk_cells())
 
     def draw(self) -> str:
         """Return the actor tree as text, one line per actor."""
@@ -162,9 +162,9 @@ class ActorSystem:
         return None if cell is None else cell.ref
 
     def _find_cell(self, path: str) -> ActorCell | None:
-        return next((cell for cell in self._walk_cells() if cell.path == path), None)
+        return next((cell for cell in self.walk_cells() if cell.path == path), None)
 
-    def _walk_cells(self) -> Iterator[ActorCell]:
+    def walk_cells(self) -> Iterator[ActorCell]:
         stack = [root for root in (self._application, self._root) if root is not None]
         while stack:
             cell = stack.pop()

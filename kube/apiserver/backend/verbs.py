@@ -184,7 +184,6 @@ class VerbDispatcher:
         timer = self._timers.call_later(float(seconds), handle.finish)
         number = next(self._watch_numbers)
         self.open_watches[number] = OpenWatch(
-            number=number,
             user=ctx.user,
             user_agent="" if ctx.observation is None else ctx.observation.user_agent,
             resource=ctx.resource,
@@ -192,7 +191,7 @@ class VerbDispatcher:
             name=ctx.name,
             options=ctx.options,
             handle=handle,
-            unread=() if request.flow is None else request.flow.unread,
+            unread=None if request.flow is None else request.flow.unread,
         )
 
         def unregister() -> None:

@@ -11,10 +11,9 @@ from kube.apiserver.storage.interface import EventSink, StorageWatch, StoredEven
 from kube.client.interface import RequestOptions, WatchHandle
 
 
-class OpenWatch(Struct, frozen=True, kw_only=True):
+class OpenWatch(Struct, kw_only=True):
     """Who watches what, for the report on the control plane."""
 
-    number: int
     user: UserInfo
     user_agent: str
     resource: Resource
@@ -22,8 +21,10 @@ class OpenWatch(Struct, frozen=True, kw_only=True):
     name: str
     options: RequestOptions
     handle: StorageWatch
-    unread: Sized
-    """The events that wait for the client to read them, as far as the server can see."""
+    unread: Sized | None
+    """The events that wait for the client to read them. None if the watch can't be paused."""
+    reported: int = 0
+    """How many events had been delivered at the last report."""
 
 
 class ConvertingWatch:

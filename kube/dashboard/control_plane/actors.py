@@ -11,6 +11,7 @@ from kube.dashboard.control_plane.text import shorten
 
 MAX_ACTORS: Final = 100
 MAX_KUBELETS: Final = 5
+_KUBELET: Final = "Kubelet"
 _SLOW_BUSY_FRACTION: Final = 0.8
 _RECENT_FAILURE_SECONDS: Final = 60.0
 
@@ -44,16 +45,13 @@ class ActorGroup(Struct, frozen=True, rename="camel"):
     items: list[ActorRow]
 
 
-class _Activity(Struct, frozen=True, order=True, gc=False):
-    """What an actor did between two samples. Actors with greater values are listed first."""
+class _Activity(Struct, frozen=True, gc=False):
+    """What an actor did between two samples."""
 
-    has_problem: bool = False
-    busy: float = 0.0
-    handled: int = 0
-    problem: Problem = ""
-
-
-_IDLE: Final = _Activity()
+    info: ActorInfo
+    busy: float
+    handled: int
+    problem: Problem
 
 
 class ActorSampler:
@@ -66,41 +64,51 @@ class ActorSampler:
 
     def sample(self, seconds: float) -> tuple[ActorGroup, ActorGroup]:
         """Returns the kubelets and all other actors. The previous call was ``seconds`` ago."""
-        infos = {info.path: info for info in self._system.describe()}
+        previous, current = self._previous, {}
+        described: list[ActorInfo] = []
+        idle_kubelets: list[ActorInfo] = []
+        for cell in self._system.walk_cells():
+            info = cell.info
+            # Describing thousands of idle kubelets would take most of the report's time.
+            if info.kind == _KUBELET and not info.last_failure and not cell.mailbox.awake:
+                before = previous.get(info.path)
+                if before is None or before == (info.handled, info.busy, 0):
+                    current[info.path] = before or (info.handled, info.busy, 0)
+                    idle_kubelets.append(info)
+                    continue
+            info = cell.describe()
+            described.append(info)
+            current[info.path] = info.handled, info.busy, info.depth + info.queued
         for info in reversed(self._system.abandoned):
-            infos.setdefault(info.path, info)
-        kubelets: list[ActorInfo] = []
-        others: list[ActorInfo] = []
-        for info in infos.values():
-            (kubelets if info.kind == "Kubelet" else others).append(info)
-        groups = (
-            self._summarize(kubelets, MAX_KUBELETS, seconds),
-            self._summarize(others, MAX_ACTORS, seconds),
+            if info.path not in current:
+                described.append(info)
+                current[info.path] = info.handled, info.busy, 0
+        activities = [self._measure_activity(info, seconds) for info in described]
+        self._previous = current
+        kubelets = [each for each in activities if each.info.kind == _KUBELET]
+        others = [each for each in activities if each.info.kind != _KUBELET]
+        return self._summarize(kubelets, idle_kubelets, MAX_KUBELETS, seconds), self._summarize(
+            others, [], MAX_ACTORS, seconds
         )
-        self._previous = {
-            path: (info.handled, info.busy, info.depth + info.queued) for path, info in infos.items()
-        }
-        return groups
 
-    def _summarize(self, infos: list[ActorInfo], limit: int, seconds: float) -> ActorGroup:
-        activities = [self._measure_activity(info, seconds) for info in infos]
-        listed = sorted(nlargest(limit, range(len(infos)), key=activities.__getitem__))
+    def _summarize(
+        self, activities: list[_Activity], idle: list[ActorInfo], limit: int, seconds: float
+    ) -> ActorGroup:
+        busiest = nlargest(limit, activities, key=lambda each: (bool(each.problem), each.busy, each.handled))
+        listed = {each.info.path for each in busiest}
+        infos = idle + [each.info for each in activities]
         return ActorGroup(
             count=len(infos),
-            depth=sum(info.depth for info in infos),
+            depth=sum(each.info.depth for each in activities),
             capacity=sum(info.capacity for info in infos),
             messages_per_second=round(sum(each.handled for each in activities) / seconds, 1),
             busy=round(sum(each.busy for each in activities), 4),
-            restarts=sum(info.restarts for info in infos),
-            items=[self._build_row(infos[index], activities[index], seconds) for index in listed],
+            restarts=sum(each.info.restarts for each in activities),
+            items=[self._build_row(each, seconds) for each in activities if each.info.path in listed],
         )
 
     def _measure_activity(self, info: ActorInfo, seconds: float) -> _Activity:
         handled_before, busy_before, waiting_before = self._previous.get(info.path, (0, 0.0, 0))
-        if (info.handled, info.busy) == (handled_before, busy_before) and not (
-            waiting_before or info.last_failure
-        ):
-            return _IDLE
         # The counters begin again if a new actor has taken the path.
         handled = max(0, info.handled - handled_before)
         busy = max(0.0, min(1.0, (info.busy - busy_before) / seconds))
@@ -110,9 +118,10 @@ class ActorSampler:
             problem = "failing"
         elif is_backlogged or busy >= _SLOW_BUSY_FRACTION:
             problem = "slow"
-        return _Activity(bool(problem), busy, handled, problem)
+        return _Activity(info, busy, handled, problem)
 
-    def _build_row(self, info: ActorInfo, activity: _Activity, seconds: float) -> ActorRow:
+    def _build_row(self, activity: _Activity, seconds: float) -> ActorRow:
+        info = activity.info
         return ActorRow(
             path=shorten(info.path),
             kind=shorten(info.kind),

@@ -13,7 +13,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.dashboard.control_plane.actors import ActorGroup, ActorSampler
 from kube.dashboard.control_plane.store import StoreReport, describe_store
-from kube.dashboard.control_plane.watches import Watches, WatchSampler
+from kube.dashboard.control_plane.watches import Watches, sample_watches
 from kube.store.kv import Store
 
 _MIN_INTERVAL_SECONDS: Final = 0.5
@@ -52,7 +52,6 @@ class ControlPlaneReporter:
         self._backend = backend
         self._stopwatch = system.stopwatch
         self._actors = ActorSampler(system)
-        self._watches = WatchSampler()
         self._lock = asyncio.Lock()
         self._totals: dict[str, int] = {}
         self._sampled_at = -math.inf
@@ -97,5 +96,5 @@ class ControlPlaneReporter:
             store=store,
             actors=actors,
             kubelets=kubelets,
-            watches=self._watches.sample(self._backend.open_watches.values(), seconds),
+            watches=sample_watches(self._backend.open_watches.values(), seconds),
         )

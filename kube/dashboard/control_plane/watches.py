@@ -34,60 +34,58 @@ class Watches(Struct, frozen=True, rename="camel"):
     items: list[WatchRow]
 
 
-class _Activity(Struct, frozen=True, order=True, gc=False):
-    """What a watch did between two samples. Watches with greater values are listed first."""
+class _Activity(Struct, frozen=True, gc=False):
+    """What a watch did between two samples."""
 
-    is_behind: bool
+    position: int
+    watch: OpenWatch
+    receiver: str
     events: int
-    is_from_client: bool
+    is_behind: bool
 
 
-class WatchSampler:
-    """Compares the watches of one API server with their previous sample."""
-
-    def __init__(self) -> None:
-        self._previous: dict[int, int] = {}
-        """The delivered events by watch number. The watches themselves would keep closed streams alive."""
-
-    def sample(self, open_watches: Collection[OpenWatch], seconds: float) -> Watches:
-        """The previous call was ``seconds`` ago."""
-        watches = list(open_watches)
-        previous, self._previous = self._previous, {}
-        totals = dict.fromkeys((*_RECEIVER_BY_USER.values(), "kubelets", "clients"), 0)
-        activities = []
-        for watch in watches:
-            delivered = self._previous[watch.number] = watch.handle.delivered
-            events = delivered - previous.get(watch.number, 0)
-            receiver = _classify_receiver(watch)
-            totals[receiver] += events
-            # If more events are unread than have arrived, some have waited since the previous sample.
-            is_behind = len(watch.unread) > events or watch.handle.revisions_behind > 0
-            activities.append(_Activity(is_behind, events, receiver == "clients"))
-        listed = sorted(nlargest(MAX_WATCHES, range(len(watches)), key=activities.__getitem__))
-        return Watches(
-            count=len(watches),
-            behind=sum(each.is_behind for each in activities),
-            events_per_second={name: round(total / seconds, 1) for name, total in totals.items()},
-            items=[_build_row(watches[index], activities[index], seconds) for index in listed],
-        )
+def sample_watches(watches: Collection[OpenWatch], seconds: float) -> Watches:
+    """Compares the watches with their previous sample, which was taken ``seconds`` ago."""
+    totals = dict.fromkeys((*_RECEIVER_BY_USER.values(), "kubelets", "clients"), 0)
+    activities = []
+    for position, watch in enumerate(watches):
+        events = watch.handle.delivered - watch.reported
+        if not events and watch.unread is None and position >= MAX_WATCHES:
+            continue  # an idle informer, of which a large cluster has thousands
+        watch.reported += events
+        receiver = _classify_receiver(watch)
+        totals[receiver] += events
+        # If more events are unread than have arrived, some have waited since the previous sample.
+        is_behind = len(watch.unread or ()) > events or watch.handle.revisions_behind > 0
+        activities.append(_Activity(position, watch, receiver, events, is_behind))
+    listed = nlargest(
+        MAX_WATCHES, activities, key=lambda each: (each.is_behind, each.events, each.receiver == "clients")
+    )
+    return Watches(
+        count=len(watches),
+        behind=sum(each.is_behind for each in activities),
+        events_per_second={name: round(total / seconds, 1) for name, total in totals.items()},
+        items=[_build_row(each, seconds) for each in sorted(listed, key=lambda each: each.position)],
+    )
 
 
 def _classify_receiver(watch: OpenWatch) -> str:
     return "kubelets" if NODES in watch.user.groups else _RECEIVER_BY_USER.get(watch.user.username, "clients")
 
 
-def _build_row(watch: OpenWatch, activity: _Activity, seconds: float) -> WatchRow:
+def _build_row(activity: _Activity, seconds: float) -> WatchRow:
+    watch = activity.watch
     name = f"metadata.name={watch.name}" if watch.name else ""
     selectors = dict.fromkeys((watch.options.label_selector, watch.options.field_selector, name))
     return WatchRow(
         user=shorten(watch.user.username),
         user_agent=shorten(watch.user_agent),
-        receiver=_classify_receiver(watch),
+        receiver=activity.receiver,
         resource=".".join(filter(None, (watch.resource.plural, watch.resource.group))),
         namespace=shorten(watch.namespace),
         selector=shorten(",".join(filter(None, selectors))),
         events_per_second=round(activity.events / seconds, 1),
-        unread_events=len(watch.unread),
+        unread_events=len(watch.unread or ()),
         revisions_behind=watch.handle.revisions_behind,
         is_behind=activity.is_behind,
     )

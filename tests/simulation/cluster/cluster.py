@@ -116,5 +116,5 @@ class SimulatedCluster(Cluster):
 
     def _cell(self, path: str) -> ActorCell | None:
         return next(
-            (cell for cell in self.system._walk_cells() if cell.path == path), None
+            (cell for cell in self.system.walk_cells() if cell.path == path), None
         )  # the system's own view

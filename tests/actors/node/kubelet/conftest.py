@@ -127,7 +127,7 @@ class World:
 
     def kubelet(self, node: SimulatedNode) -> Kubelet:
         """The actor itself, for states that only a bug can cause."""
-        return next(cell.actor for cell in self.system._walk_cells() if cell.ref is node.ref)
+        return next(cell.actor for cell in self.system.walk_cells() if cell.ref is node.ref)
 
     async def crash(self, node: SimulatedNode) -> None:
         """Make the kubelet crash, and wait for its restart."""
