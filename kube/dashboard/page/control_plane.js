@@ -17,8 +17,8 @@ const BACKLOGS = {
 const STAGE_BY_PATH = [
   [/^\/api-server/, "apiServer"],
   [/^\/store-/, "store"],
-  [/^\/scheduler/, "scheduler"],
-  [/^\/controller-manager/, "controllers"],
+  [/^\/scheduler(\/|$)/, "scheduler"],
+  [/^\/controller-manager(\/|$)/, "controllers"],
   [/^\/kubelet-/, "kubelets"],
 ];
 const RECEIVER_ORDER = ["clients", "scheduler", "controllers", "kubelets", "apiServer"];
@@ -89,7 +89,7 @@ function drawDiagram(report, findings) {
     if (finding) box.dataset.health = finding.health;
     return box;
   }
-  function describeWaiting(name, absent = "not in this process") {
+  function describeWaiting(name, absent = "not running here") {
     const own = actors.items.filter((actor) => stageOf(actor) === name);
     if (!own.length && actors.count === actors.items.length) return absent;
     return `${number(own.reduce((sum, { depth, queued }) => sum + depth + queued, 0))} waiting`;
