@@ -49,7 +49,9 @@ async def test_a_failed_process_shows_the_port_in_use_and_what_was_rewritten():
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         ports = [{"containerPort": port}, {"containerPort": 8080}]
-        async with Cluster(programs={"web": {"command": [sys.executable, "-c", "exit(1)"]}}) as cluster:
+        async with Cluster(
+            programs={"web": {"command": [sys.executable, "-c", "exit(1)"], "python_hook": False}}
+        ) as cluster:
             await cluster.client.apply(manifest(ports=ports, env=[{"name": "PORT", "value": "8080"}]))
             await wait_for_explanation(cluster, f"The port {port} is in use", "Rewritten for this host")
 

@@ -179,7 +179,6 @@ class ContainerManager:
                     config = self._images.apply_rule(config)
                     await host_images.mount_host_rootfs(self._machine, folder, config, image.config)
                 elif users is None and HOST in image.layers:
-                    # The rule, and not the pod, has chosen the directory and the paths in these variables.
                     env = tuple(f"{name}={value}" for name, value in config.envs)
                     program = ImageConfig(env=env, working_dir=config.working_dir)
                     await host_images.mount_host_rootfs(self._machine, folder, config, program)

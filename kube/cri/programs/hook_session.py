@@ -4,7 +4,7 @@ from typing import Final
 
 from kube.cri.programs.control import Methods
 from kube.cri.programs.hook_setup import describe_remedy
-from kube.cri.programs.network import Address, HostRecord, PodNetwork
+from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
@@ -54,7 +54,10 @@ class HookSession:
         if host in _LOCAL_HOSTS or host.startswith("127."):
             return await self._route_on_host(host, port) if is_tcp else (host, port)
         if host in self._own_hosts:
-            return LOOPBACK, self._network.find_own_port(self._pod, port) if is_tcp else port
+            if not is_tcp:
+                return LOOPBACK, port
+            backend = await self._network.find_backend(self._pod, to_pod_port(self._pod, port))
+            return None if backend is None else backend.address
         record = await self.look_up(host)
         if record is None:
             return None

@@ -68,7 +68,7 @@ def describe_remedy() -> str:
 def describe_unadapted(programs: str) -> str:
     return (
         f"Service names, ports and mount paths in the code or files of {programs} are not adapted to this host, "
-        f"except in Python processes that use the pod's PYTHONPATH. If there are any, {describe_remedy()}."
+        f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
     )
 
 

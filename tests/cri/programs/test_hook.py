@@ -100,7 +100,7 @@ async def run(cluster, code, pod="client"):
     """The code is encoded, or the node would rewrite it as an argument."""
     await cluster.client.wait_for("pod", pod, timeout=SECONDS)
     result = await cluster.client.exec(pod, build_command(PRELUDE + dedent(code)))
-    assert not result.stderr
+    assert not result.stderr, result.stderr
     return result.stdout.strip()
 
 
@@ -174,7 +174,10 @@ async def test_one_replica_keeps_its_port_and_each_finds_itself_at_localhost(clu
     servers = await start_servers(cluster, "pair", port)
     assert list(servers.values()).count(port) == 1
     for name in servers:
-        assert await run(cluster, f"print(ask('127.0.0.1', {port}))", name) == name
+        assert (
+            await run(cluster, f"print(ask('127.0.0.1', {port}), ask({name!r}, {port}))", name)
+            == f"{name} {name}"
+        )
 
 
 async def test_a_rewritten_name_is_balanced_and_partitioned_although_a_replica_holds_the_port(cluster, ports):
@@ -194,6 +197,7 @@ async def test_a_server_of_the_host_keeps_its_port_and_stays_at_localhost(cluste
         assert await ask_name(await cluster.address("moved", port)) in servers
         code = f"print(socket.create_connection(('localhost', {port})).getpeername()[1])"
         assert await run(cluster, code) == str(port)
+        await run(cluster, f"assert fails(ConnectionRefusedError, ask, 'client', {port}, 1)")
     assert not await cluster.client.list("events", field_selector="reason=PortInUse")
 
 

@@ -30,7 +30,7 @@ def test_python_is_recognized_by_its_name_or_a_scripts_first_line(tmp_path, comm
 
 
 @pytest.mark.parametrize(
-    ("platform", "remedy"), [("linux", "any, use --runtime process"), ("darwin", "Linux VM")]
+    ("platform", "remedy"), [("linux", "matters, use --runtime process"), ("darwin", "Linux VM")]
 )
 def test_one_line_names_all_other_programs_and_the_platforms_remedy(monkeypatch, platform, remedy):
     monkeypatch.setattr(hook_setup, "sys", SimpleNamespace(platform=platform))

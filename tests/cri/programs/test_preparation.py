@@ -26,7 +26,9 @@ SHOW = "import os; print(os.environ.get('HOME') == 'own', 'KUBE_PROGRAM_CONTROL'
 
 
 async def run_process(pod, *, name="main", host_image=False, network=None, **container):
-    rule = ImageRule(image="web", command=[sys.executable, "-S", "-c", SHOW], host_image=host_image)
+    rule = ImageRule(
+        image="web", command=[sys.executable, "-S", "-c", SHOW], host_image=host_image, python_hook=False
+    )
     async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, network=network)) as runner:
         runner.add_pod(pod)
         config = ContainerConfig(name, "web", "", **container)
@@ -107,7 +109,11 @@ async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops
 ):
     events, rule = (
         [],
-        ImageRule(image="web", command=[sys.executable, "-S", "-c", "import time; time.sleep(600)"]),
+        ImageRule(
+            image="web",
+            command=[sys.executable, "-S", "-c", "import time; time.sleep(600)"],
+            python_hook=False,
+        ),
     )
     config = ContainerConfig(
         "main", "web", "", envs=(("DB_HOST", "db"),), annotations={RESTART_POLICY: policy}

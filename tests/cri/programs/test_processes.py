@@ -50,6 +50,11 @@ def python(code, *arguments):
     return [sys.executable, "-c", code, *map(str, arguments)]
 
 
+def without_hook(command, **fields):
+    """Such a rule stands for a program in another language."""
+    return {"command": command, "python_hook": False, **fields}
+
+
 def env(**variables):
     return [{"name": name, "value": value} for name, value in variables.items()]
 
@@ -186,7 +191,7 @@ async def test_replicas_get_their_own_port_although_the_rule_names_it():
     ],
 )
 async def test_a_process_reaches_a_service_that_follows_it_in_the_manifests(port, of_pod, of_rule):
-    rule = {"command": python(CALL, port), "environment": {"DB_HOST": of_rule} if of_rule else {}}
+    rule = without_hook(python(CALL, port), environment={"DB_HOST": of_rule} if of_rule else {})
     manifests = [
         build_pod(
             "caller",
@@ -205,11 +210,22 @@ async def test_a_process_reaches_a_service_that_follows_it_in_the_manifests(port
     assert "127.0" not in message
 
 
+async def test_a_rewritten_host_fits_the_port_in_the_services_variable(port):
+    rule = without_hook(
+        python(f"import os, sys; sys.argv += [os.environ['DB_SERVICE_PORT']]{CALL}"),
+        environment={"DB_HOST": "$(DB_SERVICE_HOST)"},
+    )
+    service = build_service("db", ports=[{"port": port, "targetPort": 8080}])
+    manifests = [service, build_pod(), build_pod("caller", image="caller", spec=ONCE)]
+    async with Cluster(programs={"web": greet_and_echo, "caller": rule}, manifests=manifests) as cluster:
+        assert await read_result(cluster, "caller") == "web"
+
+
 @pytest.mark.parametrize("policy", ["OnFailure", "Never"])
 async def test_a_service_that_is_created_much_later_restarts_the_container_if_its_policy_allows(policy):
     graceful = f"import signal; signal.signal(signal.SIGTERM, lambda *_: exit(0))\n{CALL}"
     caller = build_pod("caller", image="caller", env=env(DB_HOST="db:80"), spec={"restartPolicy": policy})
-    programs = {"web": greet_and_echo, "caller": python(graceful)}
+    programs = {"web": greet_and_echo, "caller": without_hook(python(graceful))}
     async with Cluster(programs=programs, manifests=[caller, build_pod()]) as cluster:
         await wait_for_output(cluster, "caller")
         await cluster.client.apply(build_service("db"))
@@ -226,7 +242,7 @@ async def test_a_service_that_is_created_much_later_restarts_the_container_if_it
 @pytest.mark.parametrize("order", [("caller", "web"), ("web", "caller")])
 async def test_a_server_with_the_services_port_in_its_code_is_reached_in_either_order(port, order):
     code = f"import socket; s = socket.create_server(('127.0.0.1', {port})); print(1); s.accept()[0].send(b'fixed')"
-    programs = {"web": python(f"{code}; s.accept()"), "caller": python(CALL, port)}
+    programs = {"web": python(f"{code}; s.accept()"), "caller": without_hook(python(CALL, port))}
     async with Cluster(programs=programs, manifests=build_service("db", ports=[{"port": port}])) as cluster:
         for name in order:
             await cluster.client.apply(build_pod(name, image=name, env=env(DB_HOST="db"), spec=ONCE))
@@ -235,7 +251,7 @@ async def test_a_server_with_the_services_port_in_its_code_is_reached_in_either_
 
 
 async def test_a_bare_name_never_leads_to_another_server_of_the_host(port):
-    programs = {"web": python("import os; print(os.environ['DB_HOST'])")}
+    programs = {"web": without_hook(python("import os; print(os.environ['DB_HOST'])"))}
     manifests = [build_service("db", ports=[{"port": port}]), build_pod(env=env(DB_HOST="db"), spec=ONCE)]
     with socket.create_server(("127.0.0.1", port)):
         async with Cluster(programs=programs, manifests=manifests) as cluster:

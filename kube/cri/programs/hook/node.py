@@ -70,7 +70,7 @@ class Node:
             connection.settimeout(None)
             connection.connect(self._address)
             connection.sendall(json.dumps([self._key, *request]).encode() + b"\n")
-            while chunk := connection.recv(65536):
+            while not line.endswith(b"\n") and (chunk := connection.recv(65536)):
                 line += chunk
         finally:
             connection.close()
