@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images
 from kube.cri.oci.containers import ContainerManager
+from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
 from kube.cri.programs.control import build_mounts_variable
@@ -51,6 +52,11 @@ class HostProgramContainerManager(ContainerManager):
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
         possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
+        sandbox = self._sandboxes.get(sandbox_id)
+        if sandbox is not None and not sandbox.config.host_users:  # an ID-mapped root has only one disk
+            disks = find_disk_mount_points(Path("/proc/self/mountinfo").read_text())  # noqa: ASYNC240  # procfs does not block
+            mounts = (Mount(path, path, readonly=True, recursive_read_only=True) for path in disks)
+            possible = replace(possible, mounts=(*mounts, *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
         if not rule.is_process:
             self._wanted[container_id] = config, rule

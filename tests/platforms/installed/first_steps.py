@@ -226,6 +226,54 @@ def test_an_existing_application_keeps_its_orders_in_a_rollout(runner):
     assert runner.run(roll_out()).strip() == '["first","second","stopped-gracefully"]'
 
 
+NAMES_SERVER = """
+import contextlib, socket
+server = socket.create_server(("127.0.0.1", 8080))
+while True:
+    with contextlib.suppress(OSError), server.accept()[0] as connection:
+        connection.sendall(open("/var/run/secrets/kubernetes.io/serviceaccount/namespace", "rb").read())
+"""
+NAMES_CLIENT = """
+import asyncio, socket
+async def ask():
+    reader, writer = await asyncio.open_connection("web", 80)
+    return await reader.read()
+print(socket.create_connection(("web", 80)).recv(99).decode(), asyncio.run(ask()).decode())
+"""
+
+
+def test_python_code_has_its_own_names_ports_and_paths(runner):
+    Path("server.py").write_text(NAMES_SERVER)
+    Path("client.py").write_text(NAMES_CLIENT)
+    programs = {"web": [sys.executable, "server.py"], "client": [sys.executable, "client.py"]}
+    manifests = """
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      containers: [{name: main, image: web, readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}}]
+"""
+    spec = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "client"}]}
+
+    async def call():
+        async with Cluster(programs=programs, manifests=manifests) as cluster:
+            await cluster.client.wait_for("deployment/web", timeout=TIMEOUT)
+            await cluster.client.apply(
+                {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "client"}, "spec": spec}
+            )
+            await cluster.client.wait_for("pod/client", "Succeeded", timeout=TIMEOUT)
+            return await cluster.client.logs("client")
+
+    assert runner.run(call()).split() == ["default", "default"]
+
+
 @pytest.mark.skipif(sys.platform != "win32", reason="only Windows has a second event loop")
 def test_the_services_template_updates_without_loss_on_the_selector_loop():
     run(KUBE, "init", "services", ".")

@@ -11,6 +11,8 @@ def explain_refusal(view: ClusterView, key: ListenerKey, route: Route) -> str:
     reasons = []
     if route.endpoints:
         reasons.append(f"no endpoint runs a program that listens on pod.port({route.endpoints[0][1]})")
+        if not any(ip in view.programs_by_ip for ip, _ in route.endpoints):
+            reasons.append("If its pods are simulated, give their image a rule")
     service, port = view.find_service_port(key.name, key.port)
     if service is not None:
         pods = select_pods(service, view.pods.values())

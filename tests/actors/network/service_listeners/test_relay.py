@@ -18,6 +18,7 @@ NODE_PORTS = (
     {"name": "c", "port": 3, "targetPort": "http", "nodePort": 30080},
 )
 AFFINITY = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 60}}}
+NO_PROGRAM = "no endpoint runs a program that listens on pod.port({}). If its pods are simulated, give their image a rule"
 NO_PODS = "The Service web selects app=web, but no running pod has these labels."
 NO_HOSTNAME = "no pod has the hostname one and the subdomain web (a StatefulSet's serviceName)"
 
@@ -41,9 +42,9 @@ def list_reasons(caplog):
         (
             "web",
             [service(), pod("web"), ENDPOINTS],
-            ["no endpoint runs a program that listens on pod.port(8080)"],
+            [NO_PROGRAM.format(8080)],
         ),
-        (WEB_IP, [ENDPOINTS], ["no endpoint runs a program that listens on pod.port(80)"]),
+        (WEB_IP, [ENDPOINTS], [NO_PROGRAM.format(80)]),
         ("one.web", [service(ip="None")], [NO_PODS]),
         ("one.web", [service(ip="None"), pod("web", hostname="one")], [NO_HOSTNAME]),
         ("one.web", [service(ip="None"), pod("web", hostname="one", subdomain="web")], []),
