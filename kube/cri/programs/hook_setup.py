@@ -57,7 +57,8 @@ def is_python_command(command: Sequence[str]) -> bool:
 
 
 def describe_remedy() -> str:
-    if sys.platform == "linux":
+    has_namespaces = sys.platform == "linux"
+    if has_namespaces:
         return "use --runtime process, which has real names, ports and paths"
     return (
         "pass $(NAME_SERVICE_HOST), $(NAME_SERVICE_PORT) and $(POD_PORT_80) in the rule, "
