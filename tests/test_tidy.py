@@ -39,6 +39,7 @@ BESIDE = {
     "kube/cel/syntax": "tests/cel",
     "kube/cli/token": "tests/cli/join",
     "kube/client/classes": "tests/sdk",
+    "kube/cri/programs/hook/startup": "tests/cri/programs",
     "kube/kubelet/objects": "tests/actors/node/kubelet",
     "kube/apiserver/admission/plugins": "tests/apiserver/admission",
 }
@@ -169,7 +170,8 @@ def test_nothing_inside_imports_the_root() -> None:
                     guilty.append(f"{name}:{node.lineno}")
                 case ast.ImportFrom(module="kube", level=0):
                     guilty.append(f"{name}:{node.lineno}")
-                case ast.ImportFrom(level=level) if level:
+                # In a pod's Python, the hook is a package outside of kube.
+                case ast.ImportFrom(level=level) if level and not name.startswith("kube/cri/programs/hook/"):
                     guilty.append(f"{name}:{node.lineno}: relative")
     assert guilty == []
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from kube.api.types.core_v1 import Container, PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.base.concurrency.offload import run_in_thread
 from kube.client.typed import TypedClient
+from kube.cri.host.paths import explain_missing_host_path
 from kube.cri.interface import Mount, RuntimeServiceError
 from kube.cri.programs.directories import PodDirectories
 from kube.kubelet.containers.downward import PodRuntimeInfo
@@ -56,10 +57,13 @@ class HostProgramVolumeManager(VolumeManager):
             if (source := sources[mount.name]) is None or mount.sub_path_expr:
                 continue
             path = Path(source.path)
-            if source.type == "DirectoryOrCreate":
-                path.mkdir(parents=True, exist_ok=True)
-            elif source.type == "FileOrCreate" and not path.exists():
-                path.touch()
+            try:
+                if source.type == "DirectoryOrCreate":
+                    path.mkdir(parents=True, exist_ok=True)
+                elif source.type == "FileOrCreate" and not path.exists():
+                    path.touch()
+            except OSError as error:
+                raise ValueError(explain_missing_host_path(source.path, error)) from None
             if not path.exists():
                 raise ValueError(f"the hostPath {path} does not exist on this machine: create it")
             yield Mount(mount_path(mount), str(_ensure_sub_path(path, mount.sub_path)))
