@@ -81,7 +81,7 @@ async def test_a_refused_connection_is_reported_unless_the_pods_are_only_not_rea
 
 @pytest.mark.long
 async def test_an_address_that_was_not_rewritten_is_a_finding_of_a_failed_process():
-    programs = {"web": {"command": [sys.executable, "-c", "exit(1)"]}}
+    programs = {"web": {"command": [sys.executable, "-I", "-c", "exit(1)"]}}
     async with Cluster(programs=programs, manifests=build_service("cache")) as cluster:
         await cluster.client.apply(manifest(env=[{"name": "REDIS", "value": "cache"}]))
         text = await wait_for_explanation(cluster, "Rewritten: The container web")

@@ -17,7 +17,7 @@ from kube.cli.kind.docker import parse_build_tags
 from kube.cli.kind.program import kind
 from kube.client.kubeconfig import kubeconfig
 from tests.cli.kind.harness import Shell, require_runtime
-from tests.cri.programs.workloads import build_pod, wait_for_message
+from tests.cri.programs.workloads import build_pod
 from tests.docs.test_real_containers import save
 from tests.e2e.harness import READY, first_kubectl
 
@@ -108,10 +108,10 @@ def test_simulated_nodes_run_the_rules_and_can_require_them(shell: Shell) -> Non
             await client.apply(
                 [build_pod(each, image=each, spec={"restartPolicy": "Never"}) for each in names]
             )
-            for name, word in (("first", "one"), ("second", "two")):
-                await client.wait_for("pod", name, "Succeeded", timeout=300)
-                assert await client.logs(name) == f"{word}\n"
-            await wait_for_message(client, "third", "ErrImagePull")
+            for name, reason in zip(names, ("Completed", "Completed", "ImagePull"), strict=True):
+                while reason not in str((await client.get("pod", name)).status.container_statuses):  # noqa: ASYNC110  # a watch's connection can outlast this short-lived loop
+                    await asyncio.sleep(0.1)
+            assert [await client.logs(each) for each in names[:2]] == ["one\n", "two\n"]
 
     asyncio.run(run_pods())
 
