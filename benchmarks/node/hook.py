@@ -48,6 +48,7 @@ for count in sys.stdin:
         with socket.create_connection(address) as connection:
             assert connection.recv(1) == b"!"
     print((time.perf_counter() - start) / int(count), flush=True)
+print(time.process_time())
 """
 DRIVER = """
 import json, os, statistics, sys, time
@@ -61,6 +62,9 @@ def start(env):
     run(command, env=env, input="1", stdout=PIPE, text=True, check=True)
     return time.perf_counter() - began
 
+def start_cpu(env):
+    return float(run(command, env=env, input="1", stdout=PIPE, text=True, check=True).stdout.split()[-1])
+
 def connect(client):
     print(10, file=client.stdin, flush=True)
     return float(client.stdout.readline())
@@ -69,9 +73,11 @@ def compare(measure, sides):
     rounds = [[measure(each) for each in sides] for _ in range(int(sys.argv[1]))]
     return [statistics.median(each) for each in zip(*rounds)]
 
-starts = compare(start, (plain, hooked))
+starts = [compare(each, (plain, hooked)) for each in (start, start_cpu)]
 clients = [Popen(command, env=env, stdin=PIPE, stdout=PIPE, text=True) for env in (plain, hooked)]
-print(json.dumps([starts, compare(connect, clients)]))
+print(json.dumps([*starts, compare(connect, clients)]))
+for each in clients:
+    each.communicate()
 """
 
 
@@ -85,7 +91,7 @@ async def serve(pod: PodProgram) -> None:
 
 
 async def measure(folder: str, rounds: int) -> list[list[float]]:
-    """Returns the seconds of a start and of a connection, each without and with the hook."""
+    """Returns the seconds of a start, of its processor time and of a connection, each without and with the hook."""
     # With -E, the driver has no hook, which it would pass on to both sides.
     command = [sys.executable, "-E", "driver.py", str(rounds)]
     programs = {"web": serve, "driver": {"host_image": True, "directory": folder}}
@@ -103,11 +109,13 @@ def add_options(parser: Parser) -> None:
 
 def run(report: Report, options: Namespace) -> None:
     start = report.row("added to a start", "ms", better="less")
+    processor = report.row("added to its processor time", "ms", better="less")
     connection = report.row("a repeated connection", "x the time without the hook", better="less")
     with TemporaryDirectory() as folder:
         Path(folder, "client.py").write_text(CLIENT)
         Path(folder, "driver.py").write_text(DRIVER)
         for _ in report.runs(options.runs, "hook"):
-            starts, connections = asyncio.run(measure(folder, options.rounds))
+            starts, cpu, connections = asyncio.run(measure(folder, options.rounds))
             start.samples.append((starts[1] - starts[0]) * 1000)
+            processor.samples.append((cpu[1] - cpu[0]) * 1000)
             connection.samples.append(connections[1] / connections[0])
