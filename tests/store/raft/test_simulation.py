@@ -1,6 +1,6 @@
 """Seeded runs of a whole Raft cluster on a hostile network, with Raft's properties checked after every step.
 
-SIM_SEEDS says how many seeds run, SIM_FIRST where they start. A failing seed is replayed by
+SIM_SEEDS says how many seeds run (default 200), SIM_FIRST where they start. A failing seed is replayed by
 ``SIM_FIRST=<seed> SIM_SEEDS=1 pytest tests/store/raft/test_simulation.py``.
 """
 
@@ -9,10 +9,9 @@ from collections import Counter
 
 import pytest
 
-from tests.repetitions import sample
 from tests.store.raft.hostile import Simulation, hard_states
 
-SEEDS = int(os.environ.get("SIM_SEEDS", sample(100, of=200)))
+SEEDS = int(os.environ.get("SIM_SEEDS", "200"))
 FIRST = int(os.environ.get("SIM_FIRST", "1"))
 STEPS = 400
 
