@@ -59,7 +59,8 @@ async def test_an_ephemeral_volume_needs_a_bound_claim_that_its_pod_controls(tmp
             "pv": {"spec": {"claimRef": reference, "hostPath": {"path": f"{LOCAL_PATH}/pvc-1"}}},
         }
         client = SimpleNamespace(
-            get=lambda kind, name, **_: asyncio.sleep(0, msgspec.convert(objects[name], kind))
+            get=lambda kind, name, **_: asyncio.sleep(0, msgspec.convert(objects[name], kind)),
+            patch=lambda *_, **__: asyncio.sleep(0),
         )
         with closing(PodDirectories(tmp_path)) as directories:
             manager = HostProgramVolumeManager(
