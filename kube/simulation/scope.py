@@ -44,5 +44,9 @@ def use_real_functions() -> Iterator[None]:
 
 
 def is_user_code(code: CodeType) -> bool:
-    """Returns whether the code is from neither the standard library nor an installed package."""
-    return "-packages" not in code.co_filename and not code.co_filename.startswith(_LIBRARY_PREFIXES)
+    return is_user_file(code.co_filename)
+
+
+def is_user_file(path: str) -> bool:
+    """Returns whether the file is from neither the standard library nor an installed package."""
+    return "-packages" not in path and not path.startswith(_LIBRARY_PREFIXES)

@@ -47,7 +47,7 @@ class SeededRun:
         self.report = ""
         """The timeline up to the end of the test, without the cluster's shutdown."""
         self.notes: list[str] = []
-        """Lines for pytest's summary. As warnings, they would fail the tests that turn warnings into errors."""
+        """Lines for pytest's summary."""
         self.is_invalid = False
         """Whether the simulation has failed the run, whatever the test itself did."""
         self._create_loop = partial(create_loop, seed, patch=patch, fresh_modules=fresh_modules)
@@ -64,10 +64,7 @@ class SeededRun:
         try:
             run_strictly(self._run_with_cluster(loop, test, arguments), loop)
         finally:
-            self.notes = loop.network.rule_usage.describe_unused_rules() + [
-                f"the real server at {host}:{port} has its own clock and data, so a seed may not replay."
-                for host, port in loop.network.real_servers.used
-            ]
+            self.notes = [*loop.network.rule_usage.describe_unused_rules(), *loop.findings.notes]
             self.is_invalid = loop.findings.failure is not None
             # Several uvicorn servers restore these in the wrong order, and Ctrl-C would no longer stop pytest.
             for number, handler in handlers.items():

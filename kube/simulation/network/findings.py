@@ -1,9 +1,13 @@
 """Collects what must reach the user even if the code under test catches every exception."""
 
+import sys
+import time
+import traceback
 from collections.abc import Callable
 from typing import Final
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
+from kube.simulation.scope import is_user_code
 
 REAL_TIME_ADVICE: Final = "run this test on real time, where cluster.faults works too"
 
@@ -18,6 +22,8 @@ class Findings:
         """The first error that makes the run's result worthless."""
         self.on_failure: Callable[[], object] = lambda: None
         self.warnings: dict[str, None] = {}
+        self.notes: dict[str, None] = {}
+        """The limits that the run has met. As warnings, they would fail tests that turn warnings into errors."""
 
     def fail(self, error: BaseException) -> None:
         process = CURRENT_PROCESS.get()
@@ -37,3 +43,27 @@ class Findings:
 
     def warn(self, message: str) -> None:
         self.warnings[message] = None
+
+    def note(self, message: str) -> None:
+        self.notes[message] = None
+
+    def note_shared_connection(self) -> None:
+        """Names the library that the container's code has called, which probably has a global pool."""
+        remedy = "Create a client in each container"
+        library = ""
+        for frame, _ in traceback.walk_stack(None):
+            if is_user_code(frame.f_code):
+                break
+            package = frame.f_globals.get("__name__", "").partition(".")[0]
+            if package != "kube" and package not in sys.stdlib_module_names:
+                library = package
+        if library:
+            remedy += f', or use module:name and add "{library}" to fresh_modules'
+        self.note(
+            f"a container wrote to a connection that another container or the test had opened. {remedy}."
+        )
+
+    def check_time_zone(self, zone: str) -> None:
+        """Takes a container's ``TZ``."""
+        if zone and zone.removeprefix("Etc/") not in time.tzname:
+            self.note(f"TZ={zone} has no effect, because containers have the test's time zone. Use zoneinfo.")

@@ -1,6 +1,7 @@
 """Hosts, which have an IP address and ports, and the processes that run on them."""
 
 import asyncio
+import decimal
 import gc
 import itertools
 import re
@@ -108,6 +109,7 @@ class Process:
             return KILLED_EXIT_CODE
         context = copy_context()
         context.run(CURRENT_PROCESS.set, self)
+        context.run(decimal.setcontext, decimal.getcontext().copy())  # it is mutable
         owner = TaskOwner(self.name, on_error=lambda *_: None)
         main = context.run(owner.start, self._run_until_exit(function, log), name="main")
         self._main = main

@@ -25,14 +25,20 @@ from kube.sdk.programs.program import PodProgram
 from kube.simulation.network.findings import REAL_TIME_ADVICE
 from kube.simulation.network.hosts import Address, Host, Process
 from kube.simulation.network.router import ClusterRouter
+from kube.simulation.network.rule_usage import ImportAttempt
 from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
+from kube.simulation.network.workers import describe_other_workers
 
 
 def _run_application(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
     loop: Any = asyncio.get_running_loop()
-    loop.network.rule_usage.imported.add(rule.image)
+    usage = loop.network.rule_usage
+    usage.imported.add(rule.image)
     module = rule.app.rpartition(":")[0]
-    loop.isolate_modules([module, *pod.args], Path(rule.directory).absolute())
+    directory = Path(rule.directory).absolute()
+    variables = {name: value for name, value in pod.environment.items() if value != pod.name}
+    attempt = partial(ImportAttempt, (str(directory), rule.app), variables)
+    loop.isolate_modules([module, *pod.args], directory)
     try:
         function = load_entry_point(rule.app)
     except SourceError as error:
@@ -42,7 +48,12 @@ def _run_application(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
             isinstance(cause, ModuleNotFoundError) and f"{module}.".startswith(f"{cause.name}.")
         ):
             loop.findings.fail(_build_rule_error(rule, str(error)))
+        usage.attempts.append(attempt(cause or error))
         raise
+    except Exception as error:  # from the application's factory
+        usage.attempts.append(attempt(error))
+        raise
+    usage.attempts.append(attempt(None))
     return function(pod)
 
 
@@ -106,6 +117,8 @@ class VirtualPodNetwork(PodNetwork):
                 f"The venv of {rule.image} has no effect on virtual time, where containers use the test's Python. "
                 "Install the application's libraries there, and leave out venv."
             )
+        if rule.run:
+            self._stack.rule_usage.functions.append(rule.run)
         return rule.run or partial(_run_application, rule)
 
     def create_process(self, pod: ProgramPod, context: ContainerContext) -> Process:
@@ -114,7 +127,18 @@ class VirtualPodNetwork(PodNetwork):
         process = self._stack.create_process(host, f"container {context.container} of {host}", delay)
         process.environment = context.environment
         process.write_log = context.write_log
+        self._note_ignored_settings(pod, context)
         return process
+
+    def _note_ignored_settings(self, pod: ProgramPod, context: ContainerContext) -> None:
+        assert pod.spec is not None
+        findings = self._stack.findings
+        findings.check_time_zone(context.environment.get("TZ", ""))
+        for each in (*pod.spec.spec.init_containers, *pod.spec.spec.containers):
+            if each.name == context.container and (
+                difference := describe_other_workers(each.command, context.args, context.environment)
+            ):
+                findings.note(f"a container with the image {each.image} {difference}")
 
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:  # noqa: ARG002  # required by the interface
         return port

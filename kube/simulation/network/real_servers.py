@@ -22,6 +22,8 @@ from kube.simulation.scope import use_real_functions
 STANDSTILL_SECONDS: Final = 5.0
 """The real time for which the clock waits for a reply. It shrinks on a connection whose requests get none."""
 _MIN_STANDSTILL_SECONDS: Final = 0.1
+_CONTENDED_STANDSTILL_SECONDS: Final = 0.02
+"""The standstill while other connections are in use. One may hold a lock, and the server's timeouts keep running."""
 _PACED_SECONDS: Final = 30.0
 """How long after that the clock stays with real time."""
 _SETTLING_SECONDS: Final = 2.0
@@ -65,6 +67,10 @@ class _Relay:
     def expect_greeting(self) -> None:
         self._limit_clock(self._standstill, 0.0)
         self._virtual_start += _GREETING_SECONDS
+
+    def end_standstill(self) -> None:
+        if self._is_reply_due:
+            self._real_start = min(self._real_start, self._clock.now)
 
     def get_time_limit(self) -> float:
         """Returns the virtual time that the clock may have reached by now."""
@@ -165,6 +171,10 @@ class RealServers:
             if self.used.setdefault(address, True):
                 relay.expect_greeting()
         self.relays[relay] = address
+        self._kernel.findings.note(
+            f"the real server at {address[0]}:{address[1]} has its own clock and data, so a seed may not replay, "
+            "and its work took no virtual time. To test a slow server, use faults.delay_traffic."
+        )
 
     def wait(self, target: float, set_time: Callable[[float], None]) -> bool:
         """Waits until the clock may advance to ``target``, and returns whether it may. If a server sends
@@ -179,18 +189,28 @@ class RealServers:
                     selector.register(relay.real, relay.events, relay)
             if not selector.get_map():
                 return True
+            start = self._clock.now
             while True:
                 seconds = max(relay.get_wait(target) for relay in self.relays)
                 ready = {key.data for key, _ in selector.select(min(seconds, SAMPLE_SECONDS))}
+                silence = self._clock.now - start  # without this step, in which a reply may just have come
                 self._clock.update()
                 if ready or seconds <= 0:
                     break
+                if silence >= _CONTENDED_STANDSTILL_SECONDS:
+                    self._let_other_clients_continue()
             limit = min(relay.get_time_limit() for relay in self.relays)
             if limit < math.inf:
                 set_time(min(limit, target))
             for relay in filter(ready.__contains__, self.relays):
                 relay.transfer(is_server_ready=True)
             return not ready
+
+    def _let_other_clients_continue(self) -> None:
+        in_use = [relay for relay in self.relays if relay.has_client_begun is not None]
+        if len(in_use) > 1:
+            for relay in in_use:
+                relay.end_standstill()
 
     def _forward_requests(self) -> bool:
         """Returns whether that may have given the loop new work."""

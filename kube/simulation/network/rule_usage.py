@@ -1,6 +1,16 @@
 """Tracks which image rules a run has used, because a pod is ready even if its code never ran."""
 
+from collections.abc import Mapping
+from typing import NamedTuple
+
 from kube.cri.programs.rules import ImageRule, has_rule
+
+
+class ImportAttempt(NamedTuple):
+    application: tuple[str, str]
+    """The directory and the ``module:name``."""
+    variables: Mapping[str, str]
+    error: BaseException | None
 
 
 class RuleUsage:
@@ -10,6 +20,9 @@ class RuleUsage:
         """The images of all pods, including deleted ones."""
         self.imported: set[str] = set()
         """The image patterns of the ``module:name`` rules that a container has begun to import."""
+        self.attempts: list[ImportAttempt] = []
+        self.functions: list[object] = []
+        """The coroutine function of each container that was started with one."""
 
     def has_pending_imports(self) -> bool:
         return any(

@@ -104,6 +104,7 @@ class NetworkStack:
         self.routers: dict[Host, Router] = {}
         """The router of each pod."""
         self._ended_processes = ended_processes
+        self.has_had_containers = False
         self._process_numbers = itertools.count()
         self._test_process = self.create_process(self.test_host, "the test")
         self.real_servers = RealServers(self)
@@ -115,6 +116,7 @@ class NetworkStack:
 
     def create_process(self, host: Host, name: str, start_delay: float = 0.0) -> Process:
         number = next(self._process_numbers)
+        self.has_had_containers |= host is not self.test_host
         return Process(
             self.loop,
             host,

@@ -12,6 +12,7 @@ from contextvars import Context
 from enum import Enum
 from typing import Any, Final, NamedTuple, Protocol
 
+from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network import options
 from kube.simulation.network.findings import Findings
 from kube.simulation.network.hosts import Address, Host, Process
@@ -216,6 +217,8 @@ class ConnectedSocket(MemorySocket):
         return len(data)
 
     def send(self, data: bytes | bytearray | memoryview) -> int:
+        if CURRENT_PROCESS.get() not in (self.process, None):
+            self._kernel.findings.note_shared_connection()
         if self.is_broken or self._has_sent_fin:
             raise self._take_error()
         if not self.window:

@@ -191,6 +191,11 @@ def _apply_rows(rows: list[Row], undo: ExitStack, module: str) -> None:
         _apply_row(row, undo)
 
 
+def _restore_settings(loop: PatchedLoop) -> None:
+    if loop.network.has_had_containers:
+        loop.settings.restore()
+
+
 @contextmanager
 def install_patches(any_loop: object) -> Iterator[None]:
     """Unless the loop is a ``PatchedLoop``, only the unconditional rows apply."""
@@ -204,6 +209,9 @@ def install_patches(any_loop: object) -> Iterator[None]:
         # time-machine looks for the real functions, so it starts first.
         for manager in CONTEXT_MANAGERS if loop is not None else ():
             undo.enter_context(manager())
+        if loop is not None:
+            loop.settings.save()
+            undo.callback(_restore_settings, loop)
         pending = [row for row in TABLE if loop is not None or row.is_unconditional]
         for module in dict.fromkeys(row.owner.partition(":")[0] for row in pending):
             if module in sys.modules:

@@ -3,13 +3,14 @@
 import _thread
 import gc
 import queue
+import sys
 import threading
 from typing import Any, Final
 from weakref import WeakSet
 
 from kube.simulation.patches.loop import PatchedLoop
 from kube.simulation.patches.references import find_references
-from kube.simulation.scope import SCOPE
+from kube.simulation.scope import SCOPE, is_user_code
 
 _REAL_TYPES: Final = frozenset((_thread.LockType, type(_thread.RLock())))
 _IGNORED: Final[WeakSet[Any]] = WeakSet()
@@ -25,6 +26,18 @@ def _is_held(real: Any) -> bool:
     return False
 
 
+def _is_called_by_application(loop: PatchedLoop) -> bool:
+    """A shared library takes some locks only in the first run, so a switch there would break replays."""
+    frame = sys._getframe(1)  # noqa: SLF001  # a documented function
+    frame = frame.f_back or frame
+    if frame.f_code is threading.Condition.wait.__code__:  # it is about to wait anyway
+        return False
+    while frame.f_back and frame.f_globals.get("__name__") in ("threading", "queue", "contextlib"):
+        frame = frame.f_back
+    own = loop.get_state().modules
+    return is_user_code(frame.f_code) or (own is not None and frame.f_globals.get("__name__") in own.names)
+
+
 class Lock:
     """Wraps a real lock or RLock, so it stays valid in other threads and after the run."""
 
@@ -38,6 +51,8 @@ class Lock:
         real, loop = self._real, SCOPE.loop
         if loop is None or not blocking:
             return bool(real.acquire(blocking, timeout))
+        if SCOPE.thread is not None and _is_called_by_application(loop):
+            loop.offer_switch()
         while not real.acquire(False):
             if not loop.wait_until(lambda: not _is_held(real), None if timeout < 0 else timeout):
                 return False

@@ -6,6 +6,7 @@ own container, as it would hold up only its own process.
 
 import asyncio
 import random
+import traceback
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -23,9 +24,12 @@ from greenlet import enable_optional_cleanup, getcurrent, greenlet
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
+from kube.simulation.patches.mocks import describe_missed_patches
 from kube.simulation.patches.native_sockets import NativeSockets
 from kube.simulation.patches.private_modules import PrivateModules, clear_library_caches
 from kube.simulation.patches.scheduler import MAX_UNWINDS, RunEnded, Scheduler, SimulatedThread
+from kube.simulation.patches.settings import ProcessSettings
+from kube.simulation.patches.shared_libraries import describe_shared_libraries
 from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
 
@@ -41,6 +45,9 @@ _POLLING_READS: Final = 100_000
 """After this many reads of the clock within one iteration, each further one takes time."""
 _LATE_WAKE_SECONDS: Final = 0.01
 """A container's own end wakes its threads within this time, for example by closing their sockets."""
+_LIKELY_SWITCH_POINTS: Final = 8
+"""A thread yields at half of its first switch points, and then ever more rarely, so that a long loop stays cheap."""
+_SWITCH_SECONDS: Final = 1e-6
 _DEFAULT_WORKERS: Final = 8
 """Python's default for four cores. The host's number would make a seed depend on the machine."""
 _IS_SYSTEM_WORK: Final = ContextVar("kube_system_work", default=False)
@@ -80,6 +87,9 @@ class PatchedLoop(VirtualTimeLoop):
         self.unretrieved: dict[Any, None] = {}
         """The futures of the test's own work in executors, until something asks for their outcome."""
         self.tunnels: dict[Tunnel, None] = {}
+        self.settings = ProcessSettings(self.findings)
+        self.attempted_imports: set[str] = set()
+        self.mock_targets: list[object] = []
         self._seed = seed
         self._rng = random.Random(0)
         self._rng_time = -1.0
@@ -279,6 +289,8 @@ class PatchedLoop(VirtualTimeLoop):
         if timeout is not None and timeout <= 0:
             return False
         waiter = _Waiter(is_ready, get_process(), SCOPE.thread or getcurrent())
+        if SCOPE.thread is not None:
+            SCOPE.thread.switch_points = 0
 
         def expire() -> None:
             waiter.has_expired = True
@@ -295,6 +307,26 @@ class PatchedLoop(VirtualTimeLoop):
             self._waiters.pop(waiter, None)
             if timer is not None:
                 timer.cancel()
+
+    def offer_switch(self) -> None:
+        """Lets the seed decide whether other code runs before the calling thread continues.
+
+        That takes virtual time only if an event is less than a millisecond away, such as another request.
+        """
+        thread = SCOPE.thread
+        if thread is None or thread.must_unwind:
+            return
+        thread.switch_points = count = thread.switch_points + 1
+        rng = self._get_rng()
+        if rng.random() > min(1, _LIKELY_SWITCH_POINTS / count) / 2 or _is_importing():
+            return
+        while self._timers and self._timers[0][2].cancelled():
+            heappop(self._timers)
+        if self._timers and (gap := self._timers[0][0] - self._now) < rng.random() * _CLOSE_SECONDS:
+            self.wait_until(bool, max(gap, 0) + _SWITCH_SECONDS)
+            thread.switch_points = count
+        else:
+            self._suspend(_Waiter(lambda: True, thread.process, thread))
 
     def wait_for(self, work: Callable[[], Awaitable[T]], timeout: float | None = None) -> T:
         """Blocks until a coroutine of the network has finished. Raises its error, or TimeoutError."""
@@ -425,11 +457,27 @@ class PatchedLoop(VirtualTimeLoop):
                 self.run_until_complete(asyncio.sleep(_CLOSE_SECONDS))
             while threads := self.scheduler.threads:
                 self.scheduler.unwind(next(reversed(threads.values())))
+            self._note_shared_state()
             self.states.clear()
             clear_library_caches()
             for tunnel in self.tunnels:
                 tunnel.close()
             super().close()
+
+    def _note_shared_state(self) -> None:
+        if not self._has_network:
+            return
+        containers = [state.modules for state in self.states.values() if state.modules is not None]
+        for note in (
+            *describe_shared_libraries(self.network.rule_usage, containers, self._fresh_modules),
+            *describe_missed_patches(self.mock_targets, containers),
+        ):
+            self.findings.note(note)
+
+
+def _is_importing() -> bool:
+    """An import holds a lock for which other threads can't wait on virtual time."""
+    return any(frame.f_code.co_name == "_find_and_load" for frame, _ in traceback.walk_stack(None))
 
 
 def get_loop() -> PatchedLoop:

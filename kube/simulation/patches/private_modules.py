@@ -22,7 +22,8 @@ class PrivateModules:
             name for name in tuple(sys.modules) if name.partition(".")[0] in self.packages
         }
         """The modules of those packages that anything has imported."""
-        self._modules: dict[str, ModuleType] = {}
+        self.modules: dict[str, ModuleType] = {}
+        """The container's copies while other code runs, and the host's while the container runs."""
         self._path = list(sys.path)
         self._argv = list(argv)
         self._directory = str(directory)
@@ -30,8 +31,8 @@ class PrivateModules:
     def swap(self) -> None:
         """Exchanges this object's values with the interpreter's. The second call undoes the first."""
         visible = {name: sys.modules.pop(name) for name in self.names if name in sys.modules}
-        sys.modules.update(self._modules)
-        self._modules = visible
+        sys.modules.update(self.modules)
+        self.modules = visible
         sys.path, self._path = self._path, sys.path
         sys.argv, self._argv = self._argv, sys.argv
         directory = os.getcwd()  # noqa: PTH109  # pathlib is too slow for each switch

@@ -1,4 +1,4 @@
-"""Lets real threads take turns with the event loop. Exactly one of them runs at any moment, until it waits."""
+"""Lets real threads take turns with the event loop. Exactly one of them runs at any moment, until it waits or yields."""
 
 import _thread
 import sys
@@ -40,6 +40,8 @@ class SimulatedThread:
         self.is_finished = False
         self.must_unwind = False
         self.unwinds = 0
+        self.switch_points = 0
+        """The number of calls at which it could have lost its turn since it last had to wait."""
         self.turn_began = _create_gate()
         self.turn_ended = _create_gate()
 

@@ -12,6 +12,7 @@ from kube.base.cache import memoize
 from kube.base.on_demand import LazyModule
 from kube.simulation.network.hosts import Process
 from kube.simulation.patches.loop import get_process
+from kube.simulation.scope import SCOPE
 
 if TYPE_CHECKING:
     import sqlite3
@@ -63,6 +64,8 @@ class _WaitingConnection(_Base):  # type: ignore[misc]  # a mixin
             raise sqlite3.ProgrammingError(
                 "SQLite objects created in a thread can only be used in that same thread."
             )
+        if SCOPE.loop is not None:
+            SCOPE.loop.offer_switch()
         waited = 0.0
         while True:
             start = _read_real_clock()

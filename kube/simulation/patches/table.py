@@ -74,6 +74,21 @@ TABLE: Final = (
     Row("os", "_exit abort", process.exit_immediately),
     Row("atexit", "register", process.register_exit_function),
     Row("atexit", "unregister", process.unregister_exit_function),
+    # The settings that ProcessSettings can't handle by comparison alone
+    Row("logging:Logger", "setLevel addHandler removeHandler", process.keep_changes_of_test),
+    Row("_pytest.monkeypatch:MonkeyPatch", "chdir syspath_prepend undo", process.keep_changes_of_test),
+    Row("logging:FileHandler", "close", process.close_log_handler),
+    Row("urllib.request", "install_opener", process.observe_setter("_opener")),
+    Row("asyncio", "set_event_loop_policy", process.observe_setter("_event_loop_policy")),
+    Row("asyncio:BaseEventLoop", "set_exception_handler set_task_factory", process.observe_setter()),
+    Row("os", "nice setuid setgid", process.observe_setter(is_permanent=True)),
+    Row("resource", "setrlimit", process.observe_setter(is_permanent=True)),
+    Row("sys", "addaudithook", process.observe_setter(is_permanent=True)),
+    Row("time", "tzset", process.set_time_zone),
+    # The test's own patches
+    Row("unittest.mock:_patch", "__enter__", process.observe_mock),
+    Row("unittest.mock:_patch_dict", "_patch_dict", process.observe_mock),
+    Row("_pytest.monkeypatch:MonkeyPatch", "setattr setitem", process.observe_mock),
     # Threads
     Row("threading", "Lock _allocate_lock _CRLock", locks.create_lock),
     Row("queue", "SimpleQueue", locks.create_simple_queue),

@@ -104,6 +104,10 @@ SCRIPTS = {
         [REQUEST, 0.01, "fin", 0.001, "pause", "reply", "reader"],
         [5, 0, 3],
     ),
+    "a silent server does not freeze another client, which may hold a lock": (
+        [REQUEST, 100, "connect", REQUEST, 0.01],
+        [35, 1],  # one sample, which takes a second here
+    ),
     "a long request continues immediately": ([[bytes(WINDOW_BYTES)], "writer"], [0]),
     "the relay ends with both sides": (["eof", "fin", 1, "count"], [0, 0]),
 }

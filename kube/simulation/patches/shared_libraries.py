@@ -1,0 +1,168 @@
+"""Names the libraries whose state containers have shared, although each process would have its own."""
+
+import ast
+import inspect
+import json
+import sys
+import traceback
+import warnings
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from importlib.machinery import EXTENSION_SUFFIXES
+from importlib.util import resolve_name
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final
+
+from kube.base.cache import memoize
+from kube.simulation.network.rule_usage import ImportAttempt, RuleUsage
+from kube.simulation.patches.private_modules import PrivateModules
+from kube.simulation.scope import is_user_file
+
+_SEPARABLE: Final = {
+    "boto3": "credentials",
+    "django": "settings",
+    "loguru": "handlers",
+    "opentelemetry": "providers",
+    "prometheus_client": "metrics",
+    "schedule": "jobs",
+    "sentry_sdk": "client",
+    "sqlmodel": "tables",
+    "structlog": "configuration",
+}
+"""The libraries for which ``fresh_modules`` helps, and what they keep."""
+_INSEPARABLE: Final = {
+    "fcntl": "a killed container keeps its file locks",
+    "filelock": "a killed container keeps its file locks",
+    "numpy.random": "containers share its global generator, which does not follow the seed",
+    "scipy.stats": "containers share NumPy's global generator, which does not follow the seed",
+    "sentry_sdk": "containers share the hooks that it adds to other libraries",
+    "sse_starlette": "its streams do not end when their container gets SIGTERM",
+}
+"""A submodule counts if it is loaded, and a container's code imports its package."""
+# Libraries outlast a run, so the containers of earlier runs count too.
+_USERS: Final[Counter[str]] = Counter()
+_IMPORTED: Final[dict[tuple[str, str], Mapping[str, str]]] = {}
+"""The environment variables with which each application was last imported successfully."""
+
+
+def describe_shared_libraries(
+    usage: RuleUsage, containers: Collection[PrivateModules], fresh: Sequence[str]
+) -> Iterator[str]:
+    """Yields lines for pytest's summary. Call it once, at the end of a run."""
+    known = set(sys.modules).union(fresh).intersection(_SEPARABLE | _INSEPARABLE)
+    of_applications: Counter[str] = Counter()
+    for container in containers if known else ():
+        own = [each for name, each in container.modules.items() if name.partition(".")[0] not in fresh]
+        of_applications.update(_select_imported(known - container.packages.difference(fresh), own))
+    of_functions: Counter[str] = Counter()
+    for function in usage.functions if known else ():
+        module = inspect.getmodule(function.func if isinstance(function, partial) else function)
+        if _is_user_module(module):
+            of_functions.update(_select_imported(known, [module]))
+    _IMPORTED.update((each.application, each.variables) for each in usage.attempts if each.error is None)
+    for attempt in usage.attempts:
+        if attempt.error is None or _is_io_error(attempt.error):
+            continue
+        package = attempt.application[1].partition(":")[0].partition(".")[0]
+        library = _find_raising_library(attempt.error, {package, *fresh})
+        if library in _SEPARABLE:
+            of_applications[library] += 1  # a failed import leaves no module behind
+        elif attempt.application in _IMPORTED:
+            yield from _describe_failed_import(attempt, library, fresh)
+    yield from _describe_known_libraries(of_applications, of_functions, fresh)
+
+
+def _describe_known_libraries(
+    of_applications: Counter[str], of_functions: Counter[str], fresh: Sequence[str]
+) -> Iterator[str]:
+    """Takes the number of containers with ``module:name``, and with a coroutine function, that use each library."""
+    _USERS.update(of_applications + of_functions)
+    for name in _INSEPARABLE.keys() & (of_applications + of_functions):
+        yield (
+            f"{name} differs from real processes: {_INSEPARABLE[name]}. fresh_modules does not help with that. "
+            "If the test depends on it, run it on real time with a command."
+        )
+    for used, remedy in ((of_applications, "Pass"), (of_functions, "Run them as module:name, and pass")):
+        if shared := [name for name in _SEPARABLE if name in used and name not in fresh and _USERS[name] > 1]:
+            state = ", ".join(f"the {_SEPARABLE[name]} of {name}" for name in shared)
+            yield f"containers share {state}. {remedy} {_format_argument([*fresh, *shared])}."
+
+
+def _describe_failed_import(
+    attempt: ImportAttempt, library: str | None, fresh: Sequence[str]
+) -> Iterator[str]:
+    error = type(attempt.error).__name__
+    problem = f"importing {attempt.application[1]} worked in one container, and raised {error} in another."
+    if library is None:
+        if attempt.variables == _IMPORTED[attempt.application]:
+            yield f"{problem} If it has read what the first left in a library, name that in fresh_modules."
+    elif _has_compiled_modules(library):
+        yield (
+            f"{problem} They share {library}, whose compiled code fresh_modules can't separate. "
+            "If its state is the cause, run the test on real time."
+        )
+    else:
+        yield f"{problem} They share {library}. If its state is the cause, pass {_format_argument([*fresh, library])}."
+
+
+def _format_argument(names: Iterable[str]) -> str:
+    return f"fresh_modules={json.dumps(sorted(names))}"
+
+
+def _is_io_error(error: BaseException | None) -> bool:
+    """Libraries wrap such an error in their own."""
+    return error is not None and (isinstance(error, OSError) or _is_io_error(error.__context__))
+
+
+def _find_raising_library(error: BaseException, private: Collection[str]) -> str | None:
+    """Returns the shared library that the application's code has called last."""
+    library = None
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        package = frame.f_globals.get("__name__", "").partition(".")[0]
+        if package in private or package not in sys.modules:
+            library = None
+        elif library is None and package != "kube" and package not in sys.stdlib_module_names:
+            library = package
+    return library
+
+
+def _has_compiled_modules(package: str) -> bool:
+    modules = [each for name, each in tuple(sys.modules.items()) if name.partition(".")[0] == package]
+    return any(_get_file(each).endswith(tuple(EXTENSION_SUFFIXES)) for each in modules)
+
+
+def _get_file(module: object) -> str:
+    return (vars(module).get("__file__") or "") if type(module) is ModuleType else ""
+
+
+def _is_user_module(module: object) -> bool:
+    return bool(file := _get_file(module)) and is_user_file(file)
+
+
+def _select_imported(libraries: set[str], modules: list[Any]) -> set[str]:
+    """Reads the source, because an import statement calls no hook if its module is loaded already."""
+    names: set[str] = set()
+    for module in modules:  # the list grows during the loop
+        if file := _get_file(module):
+            new = _list_imports(file, module.__package__) - names
+            names |= new
+            modules.extend(filter(_is_user_module, map(sys.modules.get, new)))
+    packages = {name.partition(".")[0] for name in names}
+    return {each for each in libraries if each.partition(".")[0] in packages}
+
+
+@memoize(4096, keep=True)
+def _list_imports(file: str, package: str | None) -> frozenset[str]:
+    names: set[str] = set()
+    # The import has given the warnings about this source already.
+    with suppress(OSError, SyntaxError, ValueError, ImportError), warnings.catch_warnings(action="ignore"):
+        for node in ast.walk(ast.parse(Path(file).read_bytes())):
+            if isinstance(node, ast.Import):
+                names.update(each.name for each in node.names)
+            elif isinstance(node, ast.ImportFrom):
+                parent = resolve_name("." * node.level + (node.module or ""), package)
+                names.update([parent], (f"{parent}.{each.name}" for each in node.names))
+    return frozenset(names)

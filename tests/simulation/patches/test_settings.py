@@ -1,0 +1,106 @@
+"""The standard library's process-wide settings."""
+
+import asyncio
+import csv
+import decimal
+import gc
+import importlib
+import logging.config
+import mimetypes
+import os
+import socket
+import sqlite3
+import sys
+import urllib.request
+import warnings
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from kube.testing.seeded_run import SeededRun
+from tests.simulation.patches.runs import Container
+
+
+def run_in_containers(*functions, in_test=lambda: None):
+    """Returns the lines for the summary."""
+
+    async def test():
+        in_test()
+        for function in functions:
+
+            async def main(function=function):
+                function()
+
+            await Container(main)
+
+    run = SeededRun(0, is_verbose=False)
+    run.call(test, {})
+    return run.notes
+
+
+SETTINGS = {
+    "socket.setdefaulttimeout": (lambda: socket.setdefaulttimeout(7), socket.getdefaulttimeout),
+    "sys.excepthook": (lambda: setattr(sys, "excepthook", print), lambda: sys.excepthook),
+    "sys.path": (lambda: sys.path.append("plugins"), lambda: list(sys.path)),
+    "os.chdir": (lambda: os.chdir(".."), Path.cwd),
+    "gc.set_threshold": (lambda: gc.set_threshold(12345), gc.get_threshold),
+    "csv.field_size_limit": (lambda: csv.field_size_limit(7), csv.field_size_limit),
+    "warnings.filters": (lambda: warnings.filterwarnings("ignore", "old"), lambda: list(warnings.filters)),
+    "mimetypes.add_type": (
+        lambda: mimetypes.add_type("a/b", ".shop"),
+        lambda: mimetypes.guess_type("a.shop"),
+    ),
+    "sqlite3.register_adapter": (lambda: sqlite3.register_adapter(set, str), sqlite3.adapters.copy),
+    "install_opener": (lambda: urllib.request.install_opener(object()), lambda: urllib.request._opener),
+    "logging": (logging.disable, lambda: logging.root.isEnabledFor(logging.ERROR)),
+}
+
+
+@pytest.mark.parametrize("name", SETTINGS)
+def test_a_setting_is_restored_and_named(name):
+    change, read = SETTINGS[name]
+    before = read()
+    (note,) = run_in_containers(change, change)
+    assert f"({name})" in note
+    assert read() == before
+
+
+def test_the_hosts_loggers_and_log_file_work_after_a_containers_dict_config(caplog, tmp_path, monkeypatch):
+    handlers = {"file": {"class": "logging.FileHandler", "filename": tmp_path / "pod"}}
+    config = {"version": 1, "handlers": handlers, "root": {"handlers": ["file"], "level": "ERROR"}}
+    logger = logging.getLogger("billing")
+    with closing(logging.FileHandler(tmp_path / "host", "w")) as handler:
+        monkeypatch.setattr(logger, "handlers", [handler])
+        run_in_containers(lambda: logging.config.dictConfig(config), lambda: logging.root.warning("hidden"))
+        logger.warning("overdue")
+    assert caplog.messages == ["overdue"]
+    assert (tmp_path / "host").read_text() == "overdue\n"
+
+
+def test_each_container_has_its_own_decimal_context():
+    def change():
+        seen.append(decimal.getcontext().prec)
+        decimal.getcontext().prec = 3
+
+    seen = [decimal.getcontext().prec]
+    assert run_in_containers(change, change) == []
+    assert seen == [decimal.getcontext().prec] * 3
+
+
+def test_the_tests_own_log_level_is_not_named(caplog):
+    assert run_in_containers(int, in_test=lambda: caplog.set_level(logging.INFO, "billing")) == []
+
+
+def test_what_a_shared_library_sets_at_import_stays(tmp_path, monkeypatch):
+    (tmp_path / "vendoring.py").write_text("import sys; sys.path.append('of library')")
+    monkeypatch.syspath_prepend(tmp_path)
+    before = list(sys.path)
+    run_in_containers(lambda: sys.path.append("of container"), lambda: importlib.import_module("vendoring"))
+    del sys.modules["vendoring"]
+    assert sys.path == [*before, "of library"]
+
+
+def test_the_exception_handler_of_the_shared_loop_is_named():
+    (note,) = run_in_containers(lambda: asyncio.get_running_loop().set_exception_handler(print))
+    assert "set_exception_handler" in note

@@ -1,0 +1,144 @@
+"""The limits that pytest's summary names."""
+
+import importlib
+import sys
+from collections import Counter
+from contextlib import nullcontext
+from unittest import mock
+
+import pytest
+
+from kube import ImageRule
+from kube.simulation.network.workers import describe_other_workers
+from kube.simulation.patches import shared_libraries
+from kube.testing.seeded_run import SeededRun
+from tests.simulation.network.pods import add_pod
+
+MAIN = """
+import asyncio
+LIMITS = {"orders": 1}
+async def main(pod):
+    await asyncio.Event().wait()
+"""
+POOL = """
+import functools, socket
+@functools.cache
+def connect():
+    server = socket.create_server(("127.0.0.1", 0))
+    return server, socket.create_connection(server.getsockname())
+def take():
+    connect()[1].sendall(b"x")
+"""
+
+
+@pytest.fixture
+def run_shop(tmp_path, monkeypatch):
+    """Runs an application that begins with ``source``, and returns the lines for the summary."""
+
+    def run(source="", pods="ab", during=nullcontext, container=None, **settings):
+        async def test(kube_cluster):
+            with during():
+                for name in pods:
+                    await add_pod(kube_cluster, name, image="web", container=container)
+
+        (tmp_path / "noted_shop.py").write_text(source + MAIN)
+        rule = ImageRule(image="web", app="noted_shop:main", directory=str(tmp_path))
+        seeded = SeededRun(0, is_verbose=False, **{"programs": [rule], **settings})
+        seeded.call(test, {"kube_cluster": None})
+        return seeded.notes
+
+    (tmp_path / "noted_shop.py").write_text(MAIN)
+    (tmp_path / "site-packages").mkdir()
+    (tmp_path / "site-packages/tickets.py").write_text("left = [1]\ndef take(): left.pop()")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    monkeypatch.setattr(shared_libraries, "_USERS", Counter())
+    yield run
+    for name in ("noted_shop", "tickets"):
+        sys.modules.pop(name, None)
+
+
+@pytest.mark.long
+def test_a_known_library_is_named_from_its_second_container_until_it_is_fresh(run_shop):
+    source = "def count():\n    from prometheus_client import Counter\ncount()"
+    assert run_shop(source, "a") == []
+    (note,) = run_shop(source, "a", fresh_modules=["tickets"])
+    assert 'Pass fresh_modules=["prometheus_client", "tickets"]' in note
+    assert run_shop(source, fresh_modules=["prometheus_client"]) == []
+
+
+def test_coroutine_functions_that_share_a_library_are_referred_to_module_name(run_shop, tmp_path):
+    source = "import prometheus_client"
+    (tmp_path / "noted_shop.py").write_text(source + MAIN)
+    (note,) = run_shop(source, programs={"web": importlib.import_module("noted_shop").main})
+    assert "Run them as module:name" in note
+
+
+def test_an_import_that_fails_only_in_a_later_container_names_the_argument_that_helps(run_shop):
+    source = "import tickets; tickets.take()"
+    (note,) = run_shop(source)
+    assert 'fresh_modules=["tickets"]' in note
+    assert run_shop(source, fresh_modules=["tickets"]) == []
+
+
+def test_a_known_library_that_fails_the_second_import_is_named(run_shop, monkeypatch):
+    monkeypatch.setitem(shared_libraries._SEPARABLE, "tickets", "stock")
+    notes = run_shop("import tickets; tickets.take()")
+    assert notes == ['containers share the stock of tickets. Pass fresh_modules=["tickets"].']
+
+
+def test_a_library_that_lends_a_connection_to_another_container_is_named(run_shop, tmp_path):
+    (tmp_path / "site-packages/tickets.py").write_text(POOL)
+    source = "import tickets; tickets.take()"
+    (note,) = run_shop(source)
+    assert 'add "tickets" to fresh_modules' in note
+    assert run_shop(source, fresh_modules=["tickets"]) == []
+
+
+def test_an_import_that_always_fails_blames_no_library(run_shop):
+    assert run_shop("import tickets; tickets.take(); tickets.take()") == []
+
+
+@pytest.mark.parametrize(
+    "patch", [lambda: mock.patch("noted_shop.LIMITS", 5), lambda: mock.patch.dict("noted_shop.LIMITS", a=2)]
+)
+def test_a_patch_in_the_test_is_named(run_shop, patch):
+    (note,) = run_shop(during=patch)
+    assert "the test patches noted_shop" in note
+
+
+def test_a_patch_of_a_fixture_is_named(run_shop, monkeypatch):
+    monkeypatch.setattr("noted_shop.LIMITS", 5)
+    (note,) = run_shop()
+    assert "the test patches noted_shop" in note
+
+
+def test_a_patch_that_reaches_the_containers_is_not_named(run_shop):
+    assert run_shop("import tickets", during=lambda: mock.patch("noted_shop.tickets.left", [])) == []
+
+
+def test_the_workers_and_time_zone_of_two_pods_are_named_once(run_shop):
+    container = {"command": ["gunicorn", "-w4"], "env": [{"name": "TZ", "value": "Asia/Tokyo"}]}
+    zone, workers = run_shop(container=container)
+    assert "TZ=Asia/Tokyo" in zone
+    assert "WSGI_THREADS=4" in workers
+
+
+@pytest.mark.parametrize(
+    ("command", "variables", "ending"),
+    [
+        ("gunicorn shop:app", {}, "WSGI_THREADS=1."),
+        ("sh -c 'gunicorn --workers 2 --threads=3'", {}, "WSGI_THREADS=6."),
+        ("gunicorn -c settings.py", {}, "serves at once."),
+        ("gunicorn -w $COUNT", {}, "serves at once."),
+        ("gunicorn -w 2 -k uvicorn.workers.UvicornWorker", {}, "more replicas."),
+        ("uvicorn shop:app", {"WEB_CONCURRENCY": "2"}, "more replicas."),
+    ],
+)
+def test_other_workers_get_a_remedy(command, variables, ending):
+    assert describe_other_workers(command.split(), [], variables).endswith(ending)
+
+
+@pytest.mark.parametrize("command", ["", "gunicorn --threads 10", "uvicorn --workers 1", "nc -w 5"])
+def test_a_command_that_gets_its_workers_is_not_named(command):
+    assert not describe_other_workers(command.split(), [], {})
