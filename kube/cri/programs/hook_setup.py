@@ -57,7 +57,8 @@ def is_python_command(command: Sequence[str]) -> bool:
 
 
 def describe_remedy() -> str:
-    if sys.platform == "linux":
+    has_namespaces = sys.platform == "linux"
+    if has_namespaces:
         return "use --runtime process, which has real names, ports and paths"
     return (
         "pass $(NAME_SERVICE_HOST), $(NAME_SERVICE_PORT) and $(POD_PORT_80) in the rule, "
@@ -68,7 +69,7 @@ def describe_remedy() -> str:
 def describe_unadapted(programs: str) -> str:
     return (
         f"Service names, ports and mount paths in the code or files of {programs} are not adapted to this host, "
-        f"except in Python processes that use the pod's PYTHONPATH. If there are any, {describe_remedy()}."
+        f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
     )
 
 
