@@ -173,7 +173,7 @@ class RealServers:
         self.relays[relay] = address
         self._kernel.findings.note(
             f"the real server at {address[0]}:{address[1]} has its own clock and data, so a seed may not replay, "
-            "and its work took no virtual time. To test a slow server, use faults.delay_traffic."
+            "and its work took no virtual time. Reset its data for each seed, and slow it with faults.delay_traffic."
         )
 
     def wait(self, target: float, set_time: Callable[[float], None]) -> bool:
