@@ -1,5 +1,6 @@
 """What the kubelet's pages add to the figures of the container runtime."""
 
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -7,9 +8,10 @@ import pytest
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
+from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats, PsiData, PsiStats
+from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
 from kube.kubelet.stats.pages import StatsHandler
-from kube.kubelet.stats.usage import UsageCollector, sum_usage
+from kube.kubelet.stats.usage import NodeUsage, UsageCollector, sum_usage
 from tests.clock import FakeClock
 
 SECOND = 10**9
@@ -82,3 +84,15 @@ async def test_a_runtime_that_is_down():
         await pages.render_endpoint("/stats/summary", {})
     _, text = await pages.render_endpoint("/metrics/resource", {})
     assert "\nresource_scrape_error 1.0\n" in text.decode()
+
+
+def test_cadvisor_gives_all_times_in_seconds():
+    cpu = CpuUsage(100.0, usage_core_nano_seconds=2 * SECOND, throttled_nano_seconds=3 * SECOND)
+    pressure = PsiStats(full=PsiData(4_000_000, 0, 0, 0), some=PsiData(5_000_000, 0, 0, 0))
+    page = render_cadvisor_metrics(Node(), NodeUsage(cpu, MemoryUsage(100.0), (), pressure={"io": pressure}))
+    assert dict(re.findall(r"container_(\w+)_seconds_total{.*} (\S+)", page.decode())) == {
+        "cpu_usage": "2.0",
+        "cpu_cfs_throttled": "3.0",
+        "pressure_io_stalled": "4.0",
+        "pressure_io_waiting": "5.0",
+    }

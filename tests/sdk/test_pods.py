@@ -4,6 +4,7 @@ import pytest
 
 from kube import ApiError, Cluster
 from kube.sdk.pods.streams import iter_lines
+from tests.leftovers import leaving_nothing
 from tests.sdk.contract.world import manifest
 
 
@@ -42,3 +43,11 @@ async def test_a_port_that_cannot_be_forwarded_says_why(target, port, message):
         with pytest.raises(ApiError, match=message):
             async with cluster.client.port_forward(target, port):
                 pass
+
+
+async def test_a_forwarded_port_is_closed_after_its_block():
+    pod = manifest("v1", "Pod", "a", spec={"containers": [{"name": "a", "image": "a"}]})
+    async with leaving_nothing(), Cluster(manifests=[pod]) as cluster:
+        await cluster.client.wait_for("pod/a")
+        async with cluster.client.port_forward("pod/a", 80):
+            pass

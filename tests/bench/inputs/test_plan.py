@@ -114,6 +114,7 @@ def test_a_threshold_applies_to_its_step_or_to_all_that_have_its_row():
         expect=[{"row": "copy gone max", "max": "1s"}, {"row": "throughput", "min": "1/s", "step": "create"}]
     )
     assert [each.row for each in plan.thresholds] == ["delete: copy gone max", "create: throughput"]
+    assert [each.limit for each in plan.thresholds] == [1000, 1]  # the rows give times in milliseconds
 
 
 def test_the_digest_stays_comparable_with_saved_results():

@@ -65,12 +65,13 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
         answered += 1
     assert answered == 9
     turns: list[str] = []
-    connection.call_when_not_congested(lambda: bool(turns.append("next") or True))
+    for name in ("cancelled", "next", "last"):
+        connection.call_when_not_congested(lambda name=name: turns.append(name) or name != "cancelled")
     connection.wake_next_waiter()
     assert not turns
     connection.output = []
     connection.wake_next_waiter()
-    assert turns == ["next"]
+    assert turns == ["cancelled", "next"]
     assert not connection.is_congested()
 
 

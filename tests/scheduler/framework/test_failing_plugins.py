@@ -2,6 +2,7 @@
 
 import logging
 import random
+from functools import partial
 
 import numpy as np
 import pytest
@@ -194,3 +195,20 @@ def test_an_explanation_names_the_plugin_that_fails():
     made = scheduler(Picky("filter_all", None))
     assert made.explain(pod("bad")).message == 'plugin "Picky" failed with: ValueError: not this one'
     assert made.explain(pod("good")).best
+
+
+def test_reservations_are_undone_in_reverse_order():
+    def create_plugin(name, *_):
+        plugin = Picky("permit", (SUCCESS, 0.0))
+        plugin.name = name
+        plugin.reserve = lambda *_: calls.append(f"reserve {name}") or SUCCESS
+        plugin.unreserve = lambda *_: calls.append(f"unreserve {name}")
+        return plugin
+
+    calls, profile = [], Profile(plugins={**DEFAULT_PLUGINS, "A": 1, "B": 1})
+    registry = {**IN_TREE_PLUGINS, **{name: partial(create_plugin, name) for name in "AB"}}
+    made = Scheduler(random.Random(1), profiles=(profile,), registry=registry)
+    made.node_changed(None, node("n", {"cpu": "4"}), 0.0)
+    made.pod_changed(None, pod("bad", {"cpu": "1"}), 0.0)
+    made.schedule_one(0.0)
+    assert calls == ["reserve A", "reserve B", "unreserve B", "unreserve A"]

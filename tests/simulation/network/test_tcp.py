@@ -14,6 +14,7 @@ from kube.simulation.network import options
 from kube.simulation.network.hosts import Host
 from kube.simulation.network.tcp import WINDOW_BYTES, ConnectedSocket, PacketLostError, Path
 from tests.logs import list_problems
+from tests.simulation.network.pods import add_pod, simulation, start_in
 
 KEEPALIVE = {options.KEEPALIVE: 1, options.KEEP_IDLE: 30, options.KEEP_INTERVAL: 5, options.KEEP_COUNT: 3}
 
@@ -237,3 +238,22 @@ def test_a_reader_is_called_once_per_iteration():
             assert seen == [b"x"] * count
 
     run(main())
+
+
+@simulation
+async def test_waiting_connections_are_accepted_in_the_order_of_their_arrival(kube_cluster):
+    async def connect_and_accept():
+        loop = asyncio.get_running_loop()
+        with socket.create_server(("127.0.0.1", 0)) as server, socket.socket() as a, socket.socket() as b:
+            server.setblocking(False)
+            for client in (a, b):
+                client.setblocking(False)
+                await loop.sock_connect(client, server.getsockname())
+                await asyncio.sleep(1)
+            for client in (a, b):
+                accepted, address = server.accept()
+                accepted.close()
+                assert address == client.getsockname()
+
+    await add_pod(kube_cluster, "web")
+    await start_in("web", connect_and_accept())
