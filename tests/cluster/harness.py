@@ -31,12 +31,15 @@ def on_virtual_time(test):
 
 
 @asynccontextmanager
-async def open_virtual_store():
+async def open_virtual_store(*, checks_leases=False):
+    """By default, leases may remain, because those of events and of crashed control planes are left to expire."""
     async with AsyncExitStack() as parts, ActorSystem(clock=LoopClock(EPOCH)) as system:
         store = await create_store(system, StoreConfig(replicas=1), None, system.rng, parts)
         await start_store_member_actors(system, store)
         yield store
         assert_no_watches(store)
+        if checks_leases:
+            assert not await store.leases(), "left behind: leases of the store"
 
 
 def build(kind, name, meta=None, **fields):
