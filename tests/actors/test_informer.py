@@ -20,12 +20,14 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import WatchEvent
 from kube.base.cause import CURRENT, Cause
 from kube.base.chance import SeededRandom
+from kube.base.clock import LoopClock
 from kube.client.cache.mutation_detector import CacheMutatedError, MutationDetector
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.keys import meta_namespace_key
 from tests.clock import FakeClock
-from tests.cluster.harness import on_virtual_time
+from tests.cluster.harness import EPOCH, on_virtual_time
+from tests.models import for_each_seed, now
 
 sys.path.append(str(Path(__file__).parent.parent / "client"))
 
@@ -511,3 +513,27 @@ async def test_a_burst_of_changes_takes_few_iterations():
             world.api.put(pod(f"p{number}"))
         await settle(8)
         assert len(world.heard) == 400
+
+
+@for_each_seed
+async def test_a_slow_listener_gets_each_change_in_order_although_the_inbox_overflows(rng, monkeypatch):
+    async def listen(_, new):
+        world.heard.append((new, now()))
+        await asyncio.sleep(int(new.metadata.labels["seconds"]))
+        assert informer.queued_messages <= 3
+
+    monkeypatch.setattr("kube.client.cache.shared_informer.INBOX_SIZE", 3)
+    async with ActorSystem(clock=LoopClock(EPOCH)) as system:
+        world, expected, free_at = World(system, system.clock), [], 0
+        informer = world.factory.informer(Pod)
+        await asyncio.sleep(1)
+        informer.listen(listen, replay=False)
+        for number in range(30):
+            seconds, start = rng.randint(1, 3), max(now(), free_at)
+            written = world.api.put(pod(rng.choice("abc"), seconds=str(seconds), number=str(number)))
+            expected.append((written, pytest.approx(start, abs=0.1)))
+            free_at = start + seconds
+            await asyncio.sleep(rng.choice([0, 0, 0, 1, 5]))
+        await asyncio.sleep(100)
+        assert world.heard == expected
+        assert world.verbs().count("watch") > world.verbs().count("list") == 1

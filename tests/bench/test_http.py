@@ -1,5 +1,6 @@
 """The load generator's requests, connections, watches and credentials."""
 
+import heapq
 import json
 from array import array
 from dataclasses import replace
@@ -13,12 +14,13 @@ from kube.bench import BenchmarkError
 from kube.bench.http.connection import PROTOBUF, Endpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator, OpenLoop, closed_loop
-from kube.bench.http.streams import Call, Pool, Watch
+from kube.bench.http.streams import RETRY_SECONDS, Call, Pool, Watch
 from kube.bench.reporting import busy
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result
 from tests.bench.fake_server import chunk
 from tests.cli.test_bench_command import kubeconfig_of
+from tests.models import for_each_seed
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -141,15 +143,41 @@ def test_a_response_in_many_parts_is_complete(fake, generator):
     assert bodies == [b"a" * 9]
 
 
-def test_only_an_open_loop_counts_the_wait_for_a_connection(fake, generator):
-    fake.delay("GET", 1)
-    requests, latencies = [fake.endpoint.request("GET", "/version")] * 2, []
-    loop = OpenLoop(generator, fake.endpoint, 1)
-    for request in requests:
-        loop.send(request, 0, latencies)
+@for_each_seed
+def test_requests_take_free_connections_in_order_and_only_an_open_loop_counts_the_wait(rng, fake, generator):
+    durations, free_at = rng.choices(range(1, 5), k=8), [0] * rng.randint(1, 3)
+    requests = [fake.endpoint.request("GET", f"/{seconds}") for seconds in durations]
+    loop, latencies, expected = OpenLoop(generator, fake.endpoint, len(free_at)), [], []
+    for request, seconds in zip(requests, durations, strict=True):
+        fake.delay(f"/{seconds}", seconds)
+        latencies.append([])
+        loop.send(request, fake.now, latencies[-1])
+        expected.append([free_at[0] + seconds])
+        heapq.heapreplace(free_at, free_at[0] + seconds)
     while loop.unanswered:
         generator.wait()
-    assert (latencies, closed_loop(fake.endpoint, requests, 1).latencies) == ([1, 2], [1, 1])
+    assert latencies == expected
+    assert closed_loop(fake.endpoint, requests, 1).latencies == durations
+    fake.now = 0  # the server limits the total time
+
+
+@for_each_seed
+def test_each_throttled_request_is_repeated_after_its_own_pause(rng, fake, generator):
+    pool, latencies, expected = Pool(generator, fake.endpoint, 4), [], []
+    for name in "abcd":
+        seconds, refusals = rng.randint(1, 8) / 8, rng.randrange(4)
+        fake.delay(f"/{name}", seconds)
+        fake.respond(f"/{name}", 429, times=refusals)
+        latencies.append([])
+        pool.send(Call(fake.endpoint.request("GET", f"/{name}"), fake.now, latencies[-1]))
+        expected.append([seconds + refusals * (RETRY_SECONDS + seconds)])
+    while pool.calls:
+        generator.poll(1 / 8)
+        while generator.poll(0):
+            pass
+        pool.send_retries(fake.now)
+    assert latencies == expected
+    fake.now = 0
 
 
 @pytest.mark.parametrize(

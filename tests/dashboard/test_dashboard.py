@@ -6,6 +6,8 @@ import re
 import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from itertools import product
+from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -410,3 +412,28 @@ async def test_only_the_page_can_read_and_nothing_can_write() -> None:
         own = {"Authorization": f"Bearer {token}"}
         async with http.get(f"{cluster.url}/api/v1/pods", headers=own, ssl=False) as response:
             assert response.status == 401, "the token is for the dashboard only"
+
+
+LIST_IN_PAGES = """
+const [size, most] = arguments, names = [], original = fetch;
+window.fetch = (path, options) => original(path.replace(/limit=\\d+/, `limit=${size}`), options);
+const take = rows => names.push(...rows.map(row => row.metadata.name));
+const keepOnly = uids => { throw { status: 401, kept: uids.size }; };  // only this status ends `follow`
+return import(new URL("follow.js", location))
+    .then(({ follow }) => follow("pods", { most, take, keepOnly }))
+    .catch(error => [names, error.kept ?? String(error)])
+    .finally(() => { window.fetch = original; });
+"""
+
+
+@pytest.mark.long
+async def test_a_list_keeps_the_objects_of_all_pages_until_it_has_enough() -> None:
+    names = list("abcdef")
+    async with Cluster(nodes=0, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+        for name in names:
+            await cluster.client.create(pod(name))
+        await browser.open(page.link)
+        await browser.until(f"{ROWS}.length")
+        for size, most in product((1, 2, 4), (3, 4, 99)):
+            expected = names[: ceil(most / size) * size]
+            assert await browser.run(LIST_IN_PAGES, size, most) == [expected, len(expected)]

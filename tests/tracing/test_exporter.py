@@ -2,6 +2,7 @@
 
 import asyncio
 from socket import socket
+from types import SimpleNamespace
 
 import pytest
 from aiohttp import web
@@ -16,9 +17,10 @@ from kube.tracing.configuration import read
 from kube.tracing.context import SpanContext
 from kube.tracing.environment import ExportSettings, read_export_settings
 from kube.tracing.exporter import MAX_SPANS, SpanExporter
-from kube.tracing.receivers import _parse_retry_after, create_span_receiver
+from kube.tracing.receivers import ExportError, _parse_retry_after, create_span_receiver
 from kube.tracing.tracer import Span
 from kube.tracing.tracing import ClusterTracing
+from tests.models import for_each_seed, now
 from tests.tracing.collector import Collector
 
 
@@ -205,3 +207,40 @@ async def test_a_server_with_only_the_api_of_zipkin_gets_its_json(path: str):
     assert (found["traceId"], found["id"], found["parentId"]) == (f"{1:032x}", f"{2:016x}", f"{3:016x}")
     assert found["localEndpoint"] == {"serviceName": "apiserver"}
     assert found["tags"] == {"team": "a", "code": "200", "error": "broken", "link.traceId": f"{6:032x}"}
+
+
+@for_each_seed
+async def test_batches_are_sent_in_order_and_retried_with_backoff(rng, monkeypatch):
+    async def send(spans, _):
+        sent.append((now(), list(spans)))
+        seconds, error = responses.pop(0)
+        await asyncio.sleep(seconds)
+        if error:
+            raise error
+        return ""
+
+    monkeypatch.setattr(exporter, "MAX_SPANS_PER_BATCH", 3)
+    monkeypatch.setattr(exporter, "MAX_SPANS", 8)
+    made = SpanExporter(SimpleNamespace(send=send, aclose=lambda: asyncio.sleep(0)), Metrics())
+    sent, expected, responses, backoff = [], [], [], 1
+    for _ in range(5):
+        spans = [span(str(number)) for number in range(rng.randint(1, 10))]
+        for each in spans:
+            made.add(each)
+        waiting = spans[:8]
+        due = now() + (exporter.DELAY if len(waiting) < 3 else 0)
+        while waiting:
+            expected.append((pytest.approx(due, abs=0.1), waiting[:3]))
+            failure = ExportError("no", is_retryable=rng.random() < 0.8, retry_after=rng.choice([0, 3]))
+            seconds, error = rng.randint(0, 4), rng.choice([None, failure])
+            responses.append((seconds, error))
+            due += seconds
+            if error and error.is_retryable:
+                due += max(backoff, error.retry_after)
+                backoff = min(2 * backoff, 30)
+            else:
+                del waiting[:3]
+                backoff = backoff if error else 1
+        await asyncio.sleep(due + 1 - now())
+    await made.aclose()
+    assert sent == expected

@@ -10,6 +10,7 @@ from kube.etcd.client import feed as module
 from kube.etcd.client.feed import SharedFeedWatch, WatchEventFeed
 from kube.store.errors import CompactedError, StoppedError
 from kube.store.kv import Event, EventType, KeyValue, WatchBatch, WatchFilter, prefix_end
+from tests.models import for_each_seed
 
 KEYS = [b"a", b"ab", b"b", b"c"]
 RANGES = [(b"a", b""), (b"a", prefix_end(b"a")), (b"ab", b"c"), (b"b", b"\0"), (b"\0", b"\0"), (b"c", b"a")]
@@ -161,17 +162,21 @@ def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> N
     assert feed.watches_awaiting_progress() == []
 
 
-def test_recent_events_are_bounded_by_number_and_by_size() -> None:
-    feed = WatchEventFeed(0)
-    for revision in range(1, module.MAX_RECENT_EVENTS + 11):
-        feed.receive([event(b"a", revision)], revision)
-    assert feed.add(Receiver(b"a", b"", 11).subscription)
-    assert not feed.add(Receiver(b"a", b"", 10).subscription)
-    large = WatchEventFeed(0)
-    for revision in range(1, 5):
-        large.receive([event(b"a", revision, value=b"x" * (module.MAX_RECENT_EVENT_BYTES // 2))], revision)
-    assert large.add(Receiver(b"a", b"", 3).subscription)
-    assert not large.add(Receiver(b"a", b"", 2).subscription)
+@for_each_seed
+def test_a_late_watch_gets_the_newest_events_that_fit_both_limits(rng, monkeypatch):
+    monkeypatch.setattr(module, "MAX_RECENT_EVENTS", 5)
+    monkeypatch.setattr(module, "MAX_RECENT_EVENT_BYTES", 20)
+    feed, history = WatchEventFeed(0), []
+    for revision in range(1, 20):
+        keys = rng.sample(KEYS, rng.randint(1, 2))
+        history.append([event(key, revision, value=bytes(rng.choice([0, 1, 10]))) for key in keys])
+        feed.receive(history[-1], revision)
+        for start in range(1, revision + 1):
+            receiver, missed = Receiver(*rng.choice(RANGES), start), piece(history, start, revision)
+            fits = len(missed) <= 5 and sum(len(each.kv.value) for each in missed) <= 20
+            assert feed.add(receiver.subscription) == fits
+            assert receiver.events == [each for each in missed if fits and receiver.wants(each)]
+            feed.remove(receiver.subscription)
 
 
 def test_after_a_gap_each_watch_gets_the_revision_where_it_stopped() -> None:

@@ -17,7 +17,9 @@ from kube.etcd.server.watch_service import (
     split_into_batches,
 )
 from kube.store.kv import Event, EventType, KeyValue, Put, Txn
+from tests.cluster.harness import open_virtual_store
 from tests.etcd.server.conftest import Caller, Serving, Watching
+from tests.models import for_each_seed
 from tests.store.waiting import until
 
 
@@ -56,13 +58,6 @@ async def test_history_comes_first(serving: Serving, watching: Watching) -> None
     while len(events) < 5:
         events += seen(await watching.read())
     assert events == [(0, b"k1", 3), (0, b"k2", 4), (0, b"k3", 5), (0, b"k4", 6), (0, b"k9", 7)]
-
-
-async def test_a_future_revision_is_waited_for(serving: Serving, watching: Watching) -> None:
-    assert (await watching.create(b"k", start_revision=4)).created
-    for _ in range(3):
-        await serving.store.put(b"k", b"")
-    assert seen(await watching.read()) == [(0, b"k", 4)]
 
 
 async def test_many_watches_on_one_stream(serving: Serving, watching: Watching) -> None:
@@ -299,35 +294,30 @@ class SlowCall:
         return [revision for response in found for _, _, revision in seen(response)]
 
 
-async def test_a_watch_for_whose_history_there_was_no_room_has_its_events_once(
-    serving: Serving, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """The watch ends while the store still delivers the end of its history, and begins again when there is
-    room.
-    """
+@for_each_seed
+async def test_each_watch_of_a_slow_client_gets_its_events_once_and_in_order(rng, monkeypatch):
     monkeypatch.setattr(watch_service, "MAX_PENDING", 5)
-    store, watches, puts = serving.store, 4, 20
-    for _ in range(puts):
-        await store.put(b"k", b"")
-    call: Any = SlowCall()
-    session = asyncio.ensure_future(watch_service.WatchService(store).watch(call))
-    for _ in range(watches):
-        create = {"key": b"k", "start_revision": 1}
-        call.requests.put_nowait(messages.WatchRequest(create_request=create))
-    for _ in range(100):
-        await asyncio.sleep(0)  # continues until only the client can make progress
-    call.taking.set()
-    for last in range(puts + 1, puts + 4):
-        async with asyncio.timeout(10):
-            while any(last not in call.revisions(watch) for watch in range(watches)):
-                call.taken.clear()
-                await call.taken.wait()
-        await store.put(b"k", b"")
-    assert len(store.front.subscriptions) == watches
-    for watch in range(watches):
-        assert call.revisions(watch)[: puts + 2] == [*range(2, puts + 4)]
-    session.cancel()
-    await asyncio.gather(session, return_exceptions=True)
+    call, watches, history = SlowCall(), [], []
+    call.drain = lambda: asyncio.sleep(rng.choice([0, 0.01, 0.05]))
+    async with open_virtual_store() as store:
+        session = asyncio.ensure_future(watch_service.WatchService(store).watch(call))
+        for revision in range(2, 40):
+            key = rng.choice([b"a", b"b"])
+            await store.put(key, b"")
+            history.append((key, revision))
+            if revision % 6 == 0:
+                start = rng.randint(1, revision + 5)
+                watches.append((key, start))
+                create = {"key": key, "start_revision": start}
+                call.requests.put_nowait(messages.WatchRequest(create_request=create))
+            await asyncio.sleep(rng.choice([0, 0, 0.02]))
+        await asyncio.sleep(5)
+        assert [each.watch_id for each in call.responses if each.created] == [*range(len(watches))]
+        for number, (watched, start) in enumerate(watches):
+            assert call.revisions(number) == [at for key, at in history if key == watched and at >= start]
+        assert len(store.front.subscriptions) == len(watches)
+        session.cancel()
+        await asyncio.wait([session])
 
 
 async def test_progress_of_all_overtakes_no_event(serving: Serving) -> None:
