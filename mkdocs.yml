@@ -15,6 +15,7 @@ plugins:
       python:
         options:
           docstring_style: null
+          extensions: [scripts/site_attributes.py]
           filters: []
           line_length: 82
           separate_signature: true
@@ -40,50 +41,59 @@ validation:
 
 nav:
 - Home: README.md
-- Index: docs/README.md
-- Tutorial: docs/start/tutorial.md
-- Embed it in programs and tests:
-  - Embedding: docs/start/embedding.md
-  - Running an existing application: docs/guides/programs.md
-  - Pods as coroutines: docs/guides/applications.md
-  - The client: docs/start/client.md
-  - Testing operators: docs/start/testing-operators.md
-  - Custom resource classes: docs/guides/custom-resources.md
-  - Writing controllers: docs/guides/writing-controllers.md
-  - Faults and time: docs/guides/test-bench.md
-  - Virtual time: docs/guides/virtual-time.md
-  - Snapshots: docs/guides/snapshots.md
-  - Writing webhooks: docs/guides/writing-webhooks.md
-  - examples/cronjob/README.md
-  - examples/controller/README.md
-  - Testing services: docs/guides/testing-services.md
-  - Testing webhooks: docs/guides/testing-webhooks.md
-  - Scripted pods: docs/guides/scripted-pods.md
-  - kube shake: docs/guides/shake.md
-  - Running in CI: docs/guides/ci.md
-- Use its API from any client:
-  - The watch API: docs/start/watching.md
-  - Replacing envtest: docs/start/envtest.md
-  - Replacing kind: docs/start/kind.md
-  - Authentication, authorization and audit: docs/guides/access.md
-  - kube why: docs/guides/why.md
-  - Dashboard: docs/guides/dashboard.md
-  - Tracing: docs/guides/tracing.md
+- Contents: docs/README.md
+- Start:
+  - docs/start/install.md
+  - docs/start/tutorial.md
+  - docs/start/concepts.md
+  - docs/start/troubleshooting.md
+- Embed it in a program:
+  - docs/start/embedding.md
+  - docs/guides/applications.md
+  - docs/start/client.md
+  - docs/guides/fastapi.md
+  - docs/guides/jobs.md
+  - docs/guides/autoscaling.md
+  - docs/guides/notebooks.md
+  - docs/guides/programs.md
+- Use and watch it from any client:
+  - docs/start/watching.md
+  - docs/start/kubectl.md
+  - docs/guides/dashboard.md
+  - docs/guides/why.md
+  - docs/guides/tracing.md
+  - docs/guides/access.md
 - Benchmark and simulate:
-  - Scenarios: docs/guides/scenarios.md
-  - Simulated nodes: docs/guides/simulated-nodes.md
-  - Node autoscaler: docs/guides/node-autoscaler.md
-  - Scheduler: docs/guides/scheduler.md
-  - Benchmark your workload: docs/guides/benchmarking.md
-  - Benchmarks: benchmarks/README.md
-- Run real workloads:
-  - Real nodes: docs/guides/real-nodes.md
-  - Runtimes: docs/guides/runtimes.md
-  - Images and registries: docs/guides/images.md
-  - Reaching an app: docs/guides/reach.md
-  - Joining machines: docs/guides/joining.md
-  - The store: docs/guides/store.md
-  - High availability: docs/guides/high-availability.md
+  - docs/guides/benchmarking.md
+  - docs/guides/comparing.md
+  - docs/guides/scenarios.md
+  - docs/guides/simulated-nodes.md
+  - docs/guides/node-autoscaler.md
+  - docs/guides/scheduler.md
+  - benchmarks/README.md
+- Test:
+  - docs/start/testing-operators.md
+  - docs/guides/testing-services.md
+  - docs/guides/test-bench.md
+  - docs/guides/scripted-pods.md
+  - docs/guides/snapshots.md
+  - docs/start/envtest.md
+  - docs/start/kind.md
+- Write operators:
+  - docs/guides/custom-resources.md
+  - docs/guides/writing-controllers.md
+  - docs/guides/writing-webhooks.md
+  - docs/guides/testing-webhooks.md
+  - docs/guides/shake.md
+  - examples/controller/README.md
+  - examples/cronjob/README.md
+- Operate:
+  - docs/guides/real-nodes.md
+  - docs/guides/images.md
+  - docs/guides/reach.md
+  - docs/guides/joining.md
+  - docs/guides/store.md
+  - docs/guides/high-availability.md
 - Reference:
   - Commands: docs/reference/commands.md
   - Python API:
@@ -98,6 +108,18 @@ nav:
     - docs/reference/api/scheduler.md
     - docs/reference/api/simulation.md
     - docs/reference/api/types.md
+  - docs/reference/lifecycle.md
+  - docs/reference/program-rules.md
+  - docs/reference/client-behaviour.md
+  - docs/reference/diagnostics.md
+  - docs/reference/workload-files.md
+  - docs/reference/simulation-model.md
+  - docs/reference/test-tools.md
+  - docs/reference/virtual-time.md
+  - docs/reference/envtest-and-kind.md
+  - docs/reference/operator-behaviour.md
+  - docs/reference/containers.md
+  - docs/reference/store-limits.md
   - Scenario files: docs/reference/scenario-files.md
   - Status: docs/reference/status.md
   - Platforms: docs/reference/platforms.md

@@ -1,4 +1,4 @@
-"""The schema of a workload file. docs/guides/benchmarking.md describes the fields. Does no I/O."""
+"""The schema of a workload file. docs/reference/workload-files.md describes the fields. Does no I/O."""
 
 import itertools
 import re

@@ -26,6 +26,7 @@ from tests.store.etcd_cluster import run_etcd_cluster
 
 ROUTE = "/debug/control-plane"
 GUIDE = REPOSITORY / "docs/guides/dashboard.md"
+REFERENCE = REPOSITORY / "docs/reference/diagnostics.md"
 TOKENS = {
     "admin": UserInfo(username="admin", groups=("system:masters",)),
     "monitor": UserInfo(username="monitor", groups=("system:monitoring",)),
@@ -108,7 +109,7 @@ async def test_a_stalled_http_watch_is_listed_among_many_until_it_closes() -> No
         assert len(report["watches"]["items"]) == 50
         assert (report["kubelets"]["count"], len(report["kubelets"]["items"])) == (60, 5)
         assert "hunter22" not in json.dumps(report)
-        documented = set(re.findall(r"`(\w+)`", GUIDE.read_text(encoding="utf-8")))
+        documented = set(re.findall(r"`(\w+)`", REFERENCE.read_text(encoding="utf-8")))
         assert set(re.findall(r'"(\w+)":', json.dumps(report))) <= documented
         await read_report(cluster, lambda report: "stalled" not in json.dumps(report))
 

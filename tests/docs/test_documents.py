@@ -7,8 +7,10 @@ import shutil
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, replace
 from pathlib import Path
 from string import Template
 
@@ -18,6 +20,7 @@ from kube.bench.inputs.plan import Plan
 from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
+from tests.docs.background import Background
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
 from tests.platforms.home import home_variables
 from tests.repetitions import sample
@@ -51,7 +54,7 @@ def blocks(document: Path) -> Iterator[Block]:
         yield Block(document, line, match.group(1), match.group(2))
 
 
-NAMED = re.compile(r"# (\w+\.py)\n")
+NAMED = re.compile(r"# (\w+\.(?:py|yaml))\n")
 """The first line of a snippet that is a file of its own."""
 SNIPPETS = [block for document in DOCUMENTS for block in blocks(document) if block.language == "python"]
 
@@ -67,7 +70,8 @@ YAML = [block for document in DOCUMENTS for block in blocks(document) if block.l
 def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
     data = block.text.encode()
     list(parse_manifest_documents(data))
-    if block.document.name == "benchmarking.md":
+    if block.document.name in ("benchmarking.md", "tutorial.md") and "workloads:" in block.text:
+        save_files(block.document, tmp_path)
         shutil.copy(REPOSITORY / "examples/benchmark/app.yaml", tmp_path)
         (tmp_path / "w.yaml").write_bytes(data)
         Plan(tmp_path / "w.yaml")
@@ -123,24 +127,35 @@ def test_files_that_pages_name(tmp_path: Path) -> None:
     run_pytest(tmp_path)
 
 
+UNTIL_INTERRUPTED = "# runs until Ctrl-C"
+
+
 def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
     """Each command of a console block, with the lines that it should print."""
     lines = block.text.replace("\\\n", "").splitlines()
     starts = [number for number, line in enumerate(lines) if line.startswith("$ ")]
     for start_, end in zip(starts, [*starts[1:], len(lines)], strict=True):
-        yield lines[start_][2:].split("  #")[0].rstrip(), lines[start_ + 1 : end]
+        command = lines[start_][2:]
+        if not command.endswith(UNTIL_INTERRUPTED):
+            command = command.split("  #")[0].rstrip()
+        yield command, lines[start_ + 1 : end]
 
 
 GENERATED = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?= |$)")
 """The random end of a pod's name."""
-AGE = re.compile(r"\b(\d+[smh])+\b")
+AGE = re.compile(r"\b(\d+\.)?(\d+[smh])+\b")
+MEASUREMENT = re.compile(r"(?<= )\d[\d,.]*(?=(?: +[\d,.]+)* +(?:ms|s|1/s|MB)$)")
+"""A time, rate or size in a benchmark's table."""
+NODE = re.compile(r"node-\d")
 PORT = re.compile(r"(?<=127\.0\.0\.1:)\d+")
 
 
 def form(line: str, *, ages: bool) -> str:
     """The parts of a line that are the same each time. ``ages``: whether its durations vary."""
     line = GENERATED.sub("-NAME", PORT.sub("PORT", line))
-    return " ".join((AGE.sub("AGE", line) if ages else line).split())
+    if ages:
+        line = MEASUREMENT.sub("NUMBER", AGE.sub("AGE", line))
+    return " ".join(line.split())
 
 
 def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
@@ -156,87 +171,120 @@ def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
 
 REAL = ("images.md", "real-nodes.md")
 """Pages about real containers, which test_real_containers runs."""
-ELSEWHERE = (*REAL, "watching.md")
+ELSEWHERE = (*REAL, "watching.md", "high-availability.md")
 """The pages whose commands have tests of their own."""
 CONSOLE = [
     pytest.param(document, id=str(document.relative_to(REPOSITORY)))
     for document in DOCUMENTS
-    if document.name not in ELSEWHERE and any(block.language == "console" for block in blocks(document))
+    if document.name not in ELSEWHERE
+    and any(block.language in ("console", "pycon") for block in blocks(document))
 ]
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("document", CONSOLE)
 def test_commands(document: Path, tmp_path: Path) -> None:
-    """Runs a page's commands in order, with one environment.
+    """Runs a page's commands in order, with one environment. The ports 23000 to 23999 are replaced by free ones."""
+    ports: dict[str, str] = defaultdict(lambda: str(free_port()))
+    with ExitStack() as cleanup:
+        terminals = Terminals(document, tmp_path / "home", cleanup)
+        for written in blocks(document):
+            block = replace(written, text=re.sub(r"\b23\d{3}\b", lambda port: ports[port[0]], written.text))
+            if block.language == "pycon":
+                terminals.enter_python(block.text)
+            elif block.language == "console" and not block.text.startswith("$ "):
+                terminals.expect_output(block.text.splitlines())
+            elif block.language == "console":
+                for command, expected in commands(block):
+                    terminals.enter_command(command, expected)
 
-    ``kube up``, ``kube store serve``, ``kube store member`` and ``etcd`` run in the background until the page
-    ends. The ports 23000 to 23999 are replaced by free ones.
-    """
-    kubectl_path = first_kubectl()
-    home = tmp_path / "home"
-    (home / "bin").mkdir(parents=True)
-    (home / "bin" / "kubectl").symlink_to(Path(kubectl_path).resolve())
-    environment = {
-        **os.environ,
-        **home_variables(home),
-        "ETCDCTL_DIAL_TIMEOUT": f"{READY}s",
-        "ETCDCTL_COMMAND_TIMEOUT": f"{READY}s",
-        "PATH": f"{home / 'bin'}{os.pathsep}{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
-    }
-    running = serving = None
-    members: list[subprocess.Popen[str]] = []
-    etcds: list[Server] = []
-    ports: dict[str, str] = {}
-    try:
-        for block in blocks(document):
-            if block.language != "console":
-                continue
-            for written, expected in commands(block):
-                command = re.sub(
-                    r"(?<=127\.0\.0\.1:)23\d{3}",
-                    lambda port: ports.setdefault(port[0], str(free_port())),
-                    written,
-                )
-                server = command.removeprefix(".venv/bin/")
-                if MAKE_ONLY.match(command):
-                    target = command.split()[1]
-                    assert f"\n{target}:" in (REPOSITORY / "Makefile").read_text(encoding="utf-8"), command
-                elif re.match(r"(make|kube) up\b(?!.*--detach)", server):
-                    assert running is None, "a document starts one cluster"
-                    flags = [
-                        str(REPOSITORY / each) if "examples/" in each else each
-                        for each in shlex.split(server)[2:]
-                    ]
-                    running = kube(home, "up", "--port=0", *flags)
-                    printed = [said(running, "ready at").string]
-                    printed += [said(running, f"^{line.split()[0]}").string for line in expected[1:]]
-                    assert shows("".join(printed), expected), printed
-                elif command.startswith("etcd "):
-                    etcds.append(etcd(command, home))
-                elif server == "kube store serve":
-                    (home / "bin" / "etcdctl").symlink_to(etcdctl())
-                    serving = kube(home, "store", "serve", "--listen-client-urls", "http://127.0.0.1:0")
-                    environment |= {
-                        "ETCDCTL_API": "3",
-                        "ETCDCTL_ENDPOINTS": said(serving, r"at (http://\S+)")[1],
-                    }
-                elif server.startswith("kube store member "):
-                    members.append(kube(home, *Template(server).substitute(environment).split()[1:]))
-                    said(members[-1], r"serves etcd's API at")
-                elif match := re.fullmatch(r"export (\w+)=(.*)", command):
-                    environment[match.group(1)] = match.group(2).replace("~", str(home))
-                else:
-                    _run(command, expected, environment)
-    finally:
-        for member in members:
-            assert interrupt(member) == 0
-        if serving is not None:
-            assert interrupt(serving) == 0
-        if running is not None:
-            assert interrupt(running) == 0
-        for each in etcds:
-            each.kill()
+
+def save_files(document: Path, folder: Path) -> bool:
+    """Saves the blocks that start with a file name, and returns whether there are any."""
+    files = {name[1]: block.text for block in blocks(document) if (name := NAMED.match(block.text))}
+    for file, text in files.items():
+        (folder / file).write_text(text, encoding="utf-8")
+    return bool(files)
+
+
+class Terminals:
+    """The terminals of a page's reader. Servers, and commands marked with ``UNTIL_INTERRUPTED``, run until the page ends."""
+
+    def __init__(self, document: Path, home: Path, cleanup: ExitStack) -> None:
+        self.home = home
+        self.cleanup = cleanup
+        (home / "bin").mkdir(parents=True)
+        (home / "examples").symlink_to(REPOSITORY / "examples")
+        self.folder = home if save_files(document, home) else REPOSITORY
+        for name, find in (("kubectl", first_kubectl), ("etcdctl", etcdctl)):
+            if any(name in block.text for block in blocks(document) if block.language == "console"):
+                (home / "bin" / name).symlink_to(Path(find()).resolve())
+        self.environment = {
+            **os.environ,
+            **home_variables(home),
+            "ETCDCTL_API": "3",
+            "ETCDCTL_DIAL_TIMEOUT": f"{READY}s",
+            "ETCDCTL_COMMAND_TIMEOUT": f"{READY}s",
+            "PATH": f"{home / 'bin'}{os.pathsep}{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        }
+        self.environment.pop("KUBECONFIG", None)
+        self.background: Background | None = None
+        self.python: Background | None = None
+
+    def enter_command(self, command: str, expected: list[str]) -> None:
+        if MAKE_ONLY.match(command):
+            target = command.split()[1]
+            assert f"\n{target}:" in (REPOSITORY / "Makefile").read_text(encoding="utf-8"), command
+        elif re.match(r"(make|kube) up\b(?!.*--detach)", command):
+            cluster = self._start_kube("up", "--port=0", *shlex.split(command)[2:])
+            printed = [said(cluster, "ready at").string]
+            printed += [said(cluster, f"^{line.split()[0]}").string for line in expected[1:]]
+            assert shows("".join(printed), expected), printed
+        elif command.startswith("etcd "):
+            self.cleanup.callback(etcd(command, self.home).kill)
+        elif command == "kube store serve":
+            store = self._start_kube("store", "serve", "--listen-client-urls", "http://127.0.0.1:0")
+            self.environment["ETCDCTL_ENDPOINTS"] = said(store, r"at (http://\S+)")[1]
+        elif command.startswith("kube store member "):
+            member = self._start_kube(*Template(command).substitute(self.environment).split()[1:])
+            said(member, r"serves etcd's API at")
+        elif command.endswith(UNTIL_INTERRUPTED):
+            self.background = self._start(command)
+            self.expect_output(expected)
+        elif re.fullmatch(r'export .*|eval "[^"]*"', command):
+            variables = _run(f"{{ {command}; }} 2>/dev/null && env -0", [], self.environment, self.folder)
+            self.environment = dict(each.split("=", 1) for each in variables.split("\0") if each)
+        else:
+            _run(command, expected, self.environment, self.folder)
+
+    def expect_output(self, expected: list[str]) -> None:
+        """Waits for further lines of the latest background command. The scheduler may choose other nodes."""
+        assert self.background is not None
+        wanted = [NODE.sub("NODE", line) for line in expected]
+        self.background.read_until(lambda printed: shows(NODE.sub("NODE", printed), wanted))
+
+    def enter_python(self, transcript: str) -> None:
+        if self.python is None:
+            self.python = self._start("python -u -m asyncio")
+        lines = transcript.splitlines()
+        typed = [line[4:] for line in lines if line.startswith((">>>", "..."))]
+        expected = [line for line in lines if not line.startswith((">>>", "..."))]
+        self.python.type_lines([*typed, "print('end of block'.upper())"])
+        printed = self.python.read_until(lambda printed: "END OF BLOCK" in printed)
+        assert not re.search("Traceback|SyntaxError", printed), printed
+        assert shows(re.sub(r"(>>>|\.\.\.) ", "", printed), expected), printed
+
+    def _start(self, command: str) -> Background:
+        return self.cleanup.enter_context(closing(Background(command, self.environment, self.folder)))
+
+    def _start_kube(self, *arguments: str) -> subprocess.Popen[str]:
+        process = kube(self.home, *arguments)
+
+        @self.cleanup.callback
+        def stop() -> None:
+            assert interrupt(process) == 0
+
+        return process
 
 
 def etcd(command: str, home: Path) -> Server:
@@ -256,18 +304,18 @@ def etcdctl() -> Path:
     return Path(path or "").resolve()
 
 
-LOOKS = re.compile(r"(\.venv/bin/)?(kubectl (get|logs|exec)|kube why|node) ")
+LOOKS = re.compile(r"(kubectl (get|logs|exec)|kube why|node) ")
 """Commands that only look. They are repeated until they show what is expected, because the cluster needs a moment."""
 
 
-def _run(command: str, expected: list[str], environment: dict[str, str]) -> None:
+def _run(command: str, expected: list[str], environment: dict[str, str], folder: Path) -> str:
     deadline = time.monotonic() + READY
     while True:
         done = subprocess.run(
             command,
             shell=True,
             executable=shutil.which("bash"),
-            cwd=REPOSITORY,
+            cwd=folder,
             env=environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -277,6 +325,6 @@ def _run(command: str, expected: list[str], environment: dict[str, str]) -> None
         )
         ages = not command.startswith("kube simulate ")
         if done.returncode == 0 and shows(done.stdout, expected, ages=ages):
-            return
+            return done.stdout
         assert LOOKS.match(command), f"{command}: {done.stdout}"
         assert time.monotonic() < deadline, f"{command}: {done.stdout}"

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.test_documents import blocks, commands, shows
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, said
 from tests.platforms.home import home_variables
 from tests.store.servers import free_port
@@ -27,11 +28,9 @@ SERVERS = {
 """The commands that run until they are stopped, and what each prints when it is ready."""
 
 
-def commands() -> list[str]:
-    """Leaves out the last section, which test_lost_machine.py runs."""
-    text = PAGE.read_text(encoding="utf-8").partition("## A lost machine")[0]
-    found = re.findall(r"^```sh\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    return [line for block in found for line in block.replace("\\\n", "").splitlines()]
+def list_commands() -> list[tuple[str, list[str]]]:
+    """Leaves out the ``sh`` blocks of the last section, which test_lost_machine.py runs."""
+    return [step for block in blocks(PAGE) if block.language == "console" for step in commands(block)]
 
 
 @pytest.fixture
@@ -66,7 +65,7 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
 
 
 def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
-    def looked(command: str, holds: Callable[[str], bool]) -> None:
+    def looked(command: str, lines: list[str], holds: Callable[[str], bool]) -> None:
         """Repeat the command until its output is as the page says, because the simulated nodes need a
         moment.
         """
@@ -75,7 +74,7 @@ def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
             process = shell(command)
             printed, _ = process.communicate(timeout=READY)
             assert process.returncode == 0, printed
-            if holds(printed):
+            if holds(printed) and shows(printed, lines):
                 return
             assert time.monotonic() < deadline, f"{command}: {printed}"
 
@@ -93,7 +92,7 @@ def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
         "create deployment": lambda printed: "created" in printed,
     }
     control_planes = []
-    for command in commands():
+    for command, lines in list_commands():
         if command.startswith("kube "):
             process = shell(command)
             said(process, next(line for name, line in SERVERS.items() if f"kube {name}" in command))
@@ -102,5 +101,5 @@ def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
             continue
         if "create deployment" in command:
             assert interrupt(control_planes[0]) == 0
-        looked(command, next(holds for name, holds in expected.items() if name in command))
+        looked(command, lines, next(holds for name, holds in expected.items() if name in command))
     assert leaders[0].isdisjoint(leaders[-1])

@@ -24,7 +24,7 @@ spec: {containers: [{name: web, image: web, resources: {requests: {cpu: "CPU", m
 
 def test_all_output_outside_of_console_blocks_has_a_test() -> None:
     """tests/tracing checks the trace, tests/actors/runtime the actors' output, tests/shake the finding, and
-    tests/testing the failed wait and the timeline. The others are diagrams.
+    tests/testing the failed wait, the timeline and the summary. The others are diagrams.
     """
     pages = [each.name for each in DOCUMENTS for block in blocks(each) if block.language == "text"]
     assert pages == [
@@ -34,6 +34,7 @@ def test_all_output_outside_of_console_blocks_has_a_test() -> None:
         "testing-services.md",
         "tracing.md",
         "networking.md",
+        "virtual-time.md",
         "testing-operators.md",
     ]
 
@@ -42,7 +43,7 @@ async def test_an_invalid_configuration_of_the_scheduler(tmp_path: Path) -> None
     valid = next(each.text for each in SCHEDULER if each.language == "yaml")
     path = tmp_path / "scheduler.yaml"
     path.write_text(valid.replace("podMaxBackoffSeconds: 5", "podMaxBackoffSeconds: 0"))
-    with pytest.raises(ConfigurationError, match=rf"\b3: {re.escape(INVALID)}"):
+    with pytest.raises(ConfigurationError, match=rf"\b4: {re.escape(INVALID)}"):
         async with Cluster(nodes=0, scheduler_config=path):
             pass
 

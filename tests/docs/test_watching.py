@@ -16,7 +16,7 @@ from kube import Cluster, write_kubeconfig
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from tests.dashboard.browser import chromium, programs
-from tests.docs.test_documents import blocks, commands
+from tests.docs.test_documents import blocks, commands, save_files
 from tests.e2e.harness import REPOSITORY, missing
 
 pytestmark = pytest.mark.long
@@ -54,6 +54,7 @@ async def bash(script, home):
         script,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
+        cwd=home,
         env={"HOME": str(home), "PATH": path},
     )
     printed = (await shell.communicate())[0].decode()
@@ -65,6 +66,7 @@ async def test_the_commands_print_what_the_page_shows(cluster, tmp_path):
     if shutil.which("curl") is None:
         missing("curl", "not installed")
     await compact(cluster)
+    save_files(BLOCKS[0].document, tmp_path)
     steps = [step for block in BLOCKS if block.language == "console" for step in commands(block)]
     outputs = await bash("".join(f"{command}\nprintf -- '{END}'\n" for command, _ in steps), tmp_path)
     for (command, expected), printed in zip(steps, outputs.split(END)[:-1], strict=True):

@@ -1,6 +1,6 @@
 # Each case is the container "main" of a pod, whose arguments are steps of probe.py. `pod` has further fields of
 # the pod's spec. `sees` is the log in a real container, `ends` the exit code and termination message, and
-# `embedded` the log of a coroutine where docs/guides/applications.md lists a difference. `event` is a part of
+# `embedded` the log of a coroutine where docs/reference/program-rules.md lists a difference. `event` is a part of
 # the Event that names it. `process` is the log of a host image on a simulated node, if it differs from a coroutine's.
 identity: {args: [identity, env HOSTNAME], sees: [[identity, default], [identity]]}
 arguments:
