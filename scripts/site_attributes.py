@@ -6,7 +6,7 @@ from typing import Any
 import griffe
 
 _BLOCKING = re.compile(r"_?blocking\w*\(([\w.]+)\)")
-_PRIVATE_NAME = re.compile(r"\b_[A-Za-z]")
+_PRIVATE_NAME = re.compile(r"\b_[A-Za-z]|\bshared\(")
 
 
 class HideImplementation(griffe.Extension):

@@ -81,3 +81,13 @@ def test_the_readme_of_a_release_has_only_absolute_links() -> None:
     text = with_absolute_links(readme, "https://example.com/kube-actors", "v1")
     assert 'src="https://example.com/kube-actors/raw/v1/docs/images/dashboard.png"' in text
     assert re.findall(r'(?:\]\(|src="|href=")(?!https://)\S*', text) == []
+
+
+def test_every_guide_shows_an_example_with_its_output_before_any_table() -> None:
+    output = re.compile(r"^```text|^(\$|>>>) (.*\\\n)*.*[^\\\n]\n[^$>`]", re.MULTILINE)
+    without = {
+        page.name
+        for page in (*DOCS.glob("start/*.md"), *DOCS.glob("guides/*.md"))
+        if not output.search(page.read_text(encoding="utf-8").partition("\n|---")[0])
+    }
+    assert without == {"concepts.md", "troubleshooting.md"}
