@@ -143,7 +143,7 @@ def commands(block: Block) -> Iterator[tuple[str, list[str]]]:
 
 GENERATED = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}(?= |$)")
 """The random end of a pod's name."""
-AGE = re.compile(r"\b(\d+\.)?(\d+[smh])+\b")
+AGE = re.compile(r"\b(\d+[smh])+\b")
 MEASUREMENT = re.compile(r"(?<= )\d[\d,.]*(?=(?: +[\d,.]+)* +(?:ms|s|1/s|MB)$)")
 """A time, rate or size in a benchmark's table."""
 NODE = re.compile(r"node-\d")
