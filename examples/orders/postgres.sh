@@ -32,6 +32,16 @@ print(found, *(scripts[name] for name in sorted(scripts)), sep="\n")
 END
 }
 
+# Runs a command, and sends it the signal $1 when the container gets SIGTERM.
+supervise() {
+    signal=$1
+    shift
+    "$@" &
+    trap 'kill -s "$signal" $!; wait $!; exit $?' TERM INT
+    wait $!
+    exit
+}
+
 run_sql() {
     psql --no-psqlrc --set ON_ERROR_STOP=1 --username "$POSTGRES_USER" --dbname "$POSTGRES_DB" "$@"
 }
@@ -74,9 +84,11 @@ export POSTGRES_USER POSTGRES_DB FOUND_FILES PGDATA
 # Postgres refuses to run as root. If only root can reach the volume, it just gets another ID.
 if [ "$(id -u)" = 0 ]; then
     as_user="setpriv --reuid 65534 --regid 65534 --clear-groups"
-    $as_user sh -c 'test -w "$HOME" && mkdir -p "$PGDATA" && test -w "$PGDATA"' 2>/dev/null ||
+    $as_user sh -c 'test -w "$HOME" && mkdir -p "$PGDATA" && test -w "$PGDATA" &&
+        { test ! -e "$PGDATA/pgdata" || test -O "$PGDATA/pgdata"; }' 2>/dev/null ||
         as_user="unshare --map-user 65534"
-    exec $as_user sh "$0" "$@"
+    # kubectl exec joins the namespaces of the first process, so that one must not change them.
+    supervise TERM $as_user sh "$0" "$@"
 fi
 for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done
 # A subdirectory belongs to this user, and can be renamed once it is complete. Neither holds for a mount point.
@@ -92,4 +104,5 @@ for argument; do
     shift
     [ "$argument" = postgres ] || set -- "$@" "$argument"
 done
-exec postgres -c unix_socket_directories= "$@"
+# SIGINT is the image's STOPSIGNAL. After SIGTERM, Postgres would wait for all of its clients.
+supervise INT postgres -c unix_socket_directories= "$@"

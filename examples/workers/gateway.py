@@ -13,6 +13,7 @@ from kube import ApiError, Cluster
 HERE = Path(__file__).parent
 
 cluster = Cluster(
+    name="workers",  # for kube why and kube dashboard
     manifests=HERE / "workers.yaml",
     programs={
         "worker": {"app": "tasks:worker", "directory": HERE},

@@ -116,7 +116,7 @@ class Cluster:
     """
 
     __signature__ = inspect.signature(ClusterConfig)
-    _skips_immutable_changes = False
+    _kubectl = ""
 
     @with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
@@ -217,7 +217,7 @@ class Cluster:
             self._create_manifest_client(),
             record,
             self.config.manifests,
-            skips_immutable=self._skips_immutable_changes,
+            kubectl=self._kubectl,
         )
 
     async def _start(self) -> None:

@@ -79,18 +79,18 @@ def explain_immutable_change(item: ManifestItem) -> str:
     return f"To replace {describe_item(item)}, give it a new name. Or start once without manifests, and delete it."
 
 
-def warn_of_immutable_change(item: ManifestItem, error: ApiError) -> None:
+def warn_of_immutable_change(item: ManifestItem, error: ApiError, kubectl: str) -> None:
     fields = ", ".join(dict.fromkeys(each.field for each in error.causes if each.field))
     reason = f"{fields} can't be changed" if fields else error.message
     reference = _refer_to(item)
     get_logger(USER).warning(
         f"{reference} is not updated from {locate_item(item)}: {reason}. "
-        f"To replace it{_describe_loss(reference)}, run this and restart: kubectl delete {reference}"
+        f"To replace it{_describe_loss(reference)}, run this and restart: {kubectl} delete {reference}"
     )
 
 
 async def warn_of_removed_objects(
-    client: Client, store: Store, place: str, items: Sequence[ManifestItem]
+    client: Client, store: Store, place: str, items: Sequence[ManifestItem], kubectl: str
 ) -> None:
     """Names the objects of earlier manifests at each start, until they are deleted."""
     key = _OBJECTS_KEY + place.encode()
@@ -101,9 +101,11 @@ async def warn_of_removed_objects(
         with suppress(ApiError, LookupError):  # the object or its CRD was deleted
             await client.get(each.resource, each.name, namespace=each.namespace)
             current.add(each)
+            call = f'client.delete("{each.resource}/{each.name}", namespace="{each.namespace}", propagation_policy="Background")'
+            remedy = f"{kubectl} delete {each}" if kubectl else call
             get_logger(USER).warning(
                 f"{each} is no longer in the manifests, but still exists. "
-                f"To remove it{_describe_loss(each)}: kubectl delete {each}"
+                f"To remove it{_describe_loss(each)}: {remedy}"
             )
     if current != before:
         with suppress(NoSpaceError):

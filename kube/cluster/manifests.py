@@ -69,16 +69,18 @@ def read_manifests(source: Any) -> list[ManifestItem]:
 
 
 class ManifestUpdate:
-    """One start's update of the objects. With ``skips_immutable``, a change to an immutable field is only a warning."""
+    """One start's update of the objects.
 
-    def __init__(
-        self, client: Client, record: ManifestRecord, source: Any, *, skips_immutable: bool = False
-    ) -> None:
+    ``kubectl`` is the command that reaches this cluster, if it has a user at a terminal. A change to an immutable
+    field is then only a warning, because kubectl needs a running cluster to delete the old object.
+    """
+
+    def __init__(self, client: Client, record: ManifestRecord, source: Any, *, kubectl: str = "") -> None:
         self._client = client
         self._record = record
         self._all_items = read_manifests(source)
         self._items: list[Any] = list(self._all_items)
-        self._skips_immutable = skips_immutable
+        self._kubectl = kubectl
         self._webhook_error: ApiError | None = None
         self._is_applied = False
 
@@ -110,7 +112,9 @@ class ManifestUpdate:
                     "some manifests are not applied yet, and will be when a webhook responds",
                     reason=self._webhook_error.message,
                 )
-        await warn_of_removed_objects(self._client, self._record.store, self._record.place, self._all_items)
+        await warn_of_removed_objects(
+            self._client, self._record.store, self._record.place, self._all_items, self._kubectl
+        )
 
     async def _apply_when_possible(self) -> None:
         applied = await _read_digests(self._record.store)
@@ -130,7 +134,7 @@ class ManifestUpdate:
         if late:
             get_logger(USER).warning(
                 f"A webhook delayed {', '.join(late)}, so pods may have started with the previous values. "
-                "Restart them with: kubectl rollout restart"
+                "Restart their workloads."
             )
 
     async def _apply(self, is_temporary: Callable[[ApiError], bool], *, has_data: bool = True) -> None:
@@ -141,10 +145,10 @@ class ManifestUpdate:
                 item = manifests.find_rejected_item(error)
                 if item is None or not await is_immutable_change(self._client, item, error):
                     raise
-                if not self._skips_immutable:
+                if not self._kubectl:
                     error.add_note(explain_immutable_change(item))
                     raise
-                warn_of_immutable_change(item, error)
+                warn_of_immutable_change(item, error, self._kubectl)
                 self._items.remove(item)
             else:
                 self._is_applied = True

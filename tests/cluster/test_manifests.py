@@ -142,7 +142,7 @@ async def test_objects_that_have_left_the_manifests_are_named_until_they_are_del
             await start(cluster, build_setting("a", "1"))
             await cluster.client.delete("configmap/b", missing_ok=True)
         assert await read_settings(cluster) == {"a": "1", "c": "1"}
-    assert re.findall(r"kubectl delete configmap/(\w)", caplog.text) == ["b", "c", "c"]
+    assert re.findall(r'client.delete\("configmap/(\w)', caplog.text) == ["b", "c", "c"]
 
 
 async def test_the_remedy_for_an_immutable_change_works(tmp_path):

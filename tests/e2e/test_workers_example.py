@@ -1,6 +1,7 @@
 """A FastAPI application runs Jobs and scales its workers, under uvicorn and under real load."""
 
 import asyncio
+import os
 import subprocess
 import sys
 
@@ -8,15 +9,17 @@ import aiohttp
 import pytest
 
 from tests.e2e.harness import REPOSITORY, interrupt, said
+from tests.platforms.home import home_variables
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
 @pytest.fixture
-def url():
+def url(tmp_path):
     process = subprocess.Popen(
         [sys.executable, "-m", "uvicorn", "gateway:app", "--port", "0", "--no-access-log"],
         cwd=REPOSITORY / "examples/workers",
+        env=os.environ | home_variables(tmp_path),
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,

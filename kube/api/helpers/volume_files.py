@@ -42,5 +42,6 @@ def describe_missing_files(claim: PersistentVolumeClaim, pod_name: str, how_to_r
     return (
         f"the files of the PersistentVolume {claim.spec.volume_name} are missing. "
         f"They were in {get_files_location(claim) or UNKNOWN}. To restore them, {how_to_restore}. "
-        f"To discard them, run: kubectl delete -n {metadata.namespace} pvc/{metadata.name} pod/{pod_name}"
+        "To discard them, run this, and apply the PVC again with kubectl unless a StatefulSet creates it: "
+        f"kubectl delete -n {metadata.namespace} pvc/{metadata.name} pod/{pod_name}"
     )

@@ -1,9 +1,13 @@
 """The cluster of ``kube up``, which has a user at a terminal."""
 
 import asyncio
+import os
+import shlex
 import signal
+import subprocess
 import sys
-from typing import TYPE_CHECKING, Final
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
@@ -13,14 +17,22 @@ from kube.cluster.shutdown import join_names
 if TYPE_CHECKING:
     from kube.sdk.client import Client
 
-UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
+_UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
 """As ``shutdown_grace_period``, this leaves only the pods' own grace periods."""
 _QUIET_SECONDS: Final = 0.3
 _REPORT_SECONDS: Final = 5.0
 
 
+def format_kubectl(kubeconfig: Path) -> str:
+    """A printed ``kubectl delete`` must never reach the user's current context instead."""
+    join = subprocess.list2cmdline if os.name == "nt" else shlex.join
+    return join(["kubectl", "--kubeconfig", str(kubeconfig.expanduser().absolute())])
+
+
 class ForegroundCluster(Cluster):
-    _skips_immutable_changes = True  # kubectl needs a running cluster to delete the old object
+    def __init__(self, kubectl: str, **settings: Any) -> None:
+        super().__init__(**settings | {"shutdown_grace_period": _UNLIMITED_SECONDS})
+        self._kubectl = kubectl
 
     def _create_manifest_client(self) -> "Client":
         from kube.cli.up.apply import LenientApplyClient  # noqa: PLC0415  # lazy import: only --filename needs it

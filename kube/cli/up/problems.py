@@ -29,7 +29,8 @@ _MAX_INTERVAL_SECONDS: Final = 30.0
 
 
 class StartProblems:
-    def __init__(self, client: Client, items: Iterable[ManifestItem]) -> None:
+    def __init__(self, client: Client, items: Iterable[ManifestItem], kubectl: str) -> None:
+        self._kubectl = kubectl
         self._client = client
         self._unready = [
             each.tree
@@ -84,5 +85,6 @@ class StartProblems:
             if each.reason in problems and (name, each.reason) not in self._reported:
                 self._reported.add((name, each.reason))
                 line = f"{subject} is not ready. {each.text} {each.advice}".strip()
+                line = line.replace("kubectl delete", f"{self._kubectl} delete")
                 get_logger(USER).warning(to_printable(line.encode()))
         return reasons

@@ -22,7 +22,7 @@ from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.up.announcement import print_ready_message
-from kube.cli.up.foreground import UNLIMITED_SECONDS, ForegroundCluster
+from kube.cli.up.foreground import ForegroundCluster, format_kubectl
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
@@ -51,7 +51,8 @@ async def run_cluster_until_stopped(
     """Runs ``Cluster(**settings)`` and writes its kubeconfig to ``path``. Raises CommandError."""
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
-    running, page = await _start_cluster(settings, stopped), None
+    kubectl = format_kubectl(path)
+    running, page = await _start_cluster(settings, stopped, kubectl), None
     if running is None:
         return
     listing = ExitStack()  # kube down must find a cluster that is still stopping
@@ -64,7 +65,7 @@ async def run_cluster_until_stopped(
             from kube.cli.up import application, problems  # noqa: PLC0415  # lazy import: only --filename needs them
 
             facts |= await application.describe_application(running, settings["manifests"])
-            reporter = problems.StartProblems(running.client, settings["manifests"])
+            reporter = problems.StartProblems(running.client, settings["manifests"], kubectl)
             await reporter.report_first()
             beside.append(partial(reporter.report_until_ready))
         if dashboard:
@@ -96,7 +97,9 @@ async def run_cluster_until_stopped(
             await running.stop()
 
 
-async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cluster | None:
+async def _start_cluster(
+    settings: dict[str, Any], stopped: asyncio.Event, kubectl: str = "kubectl"
+) -> Cluster | None:
     """Start the cluster, and return it, or None if the user interrupts the start. Raises CommandError.
 
     If the user chose no port, the cluster listens on 6443, or on a free port if that one is in use.
@@ -104,9 +107,7 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
     host, port = settings["listen"]
     try:
         listen = host, DEFAULT_PORT if port is None else port
-        running = ForegroundCluster(
-            **{**settings, "listen": listen, "shutdown_grace_period": UNLIMITED_SECONDS}
-        )
+        running = ForegroundCluster(kubectl, **{**settings, "listen": listen})
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:
@@ -114,7 +115,7 @@ async def _start_cluster(settings: dict[str, Any], stopped: asyncio.Event) -> Cl
     except ListenError as error:
         is_in_use = getattr(error.__cause__, "errno", None) == errno.EADDRINUSE
         if port is None and error.port == DEFAULT_PORT and is_in_use:
-            return await _start_cluster({**settings, "listen": (host, 0)}, stopped)
+            return await _start_cluster({**settings, "listen": (host, 0)}, stopped, kubectl)
         is_published = any(each.startswith(f"{error.port}:") for each in running.config.publish)
         flag = "--publish" if is_published else "--port (or --etcd-port)"
         raise CommandError(f"{error}; choose another port with {flag}, or 0 for a free one") from None

@@ -21,6 +21,8 @@ CONTROL_VARIABLE: Final = "KUBE_PROGRAM_CONTROL"
 """``PORT:TOKEN``. It is not set in a real container, whose ports and addresses need no translation."""
 MOUNTS_VARIABLE: Final = "KUBE_PROGRAM_MOUNTS"
 """The volumes' actual paths, where those differ from the pod's mount paths."""
+DEFAULT_PORT: Final = 8000
+"""The port of an application whose container declares none."""
 DEFAULT_PORT_VARIABLE: Final = "KUBE_PROGRAM_PORT"
 """The first port that the container declares."""
 _REQUEST_TIMEOUT_SECONDS: Final = 60.0

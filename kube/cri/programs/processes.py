@@ -93,7 +93,10 @@ class HostProcesses:
             return sandbox.name, sandbox.namespace, container.name, container.working_dir
 
         async def allocate_port(number: int) -> int:
-            return self._network.allocate_port(pod, program, number)
+            port = self._network.allocate_port(pod, program, number)
+            if number == control.DEFAULT_PORT and not container.ports:
+                self._check_default_port(pod, program)
+            return port
 
         methods: control.Methods = {
             "identity": get_identity,
@@ -109,6 +112,17 @@ class HostProcesses:
             home.mkdir(exist_ok=True)
             variables |= dict.fromkeys(("HOME", "USERPROFILE"), str(home))
         return variables
+
+    def _check_default_port(self, pod: ProgramPod, program: ContainerProcessOrTask) -> None:
+        unserved = sorted(pod.target_ports.difference(pod.declared_ports, pod.host_ports))
+        if unserved and control.DEFAULT_PORT not in pod.target_ports:
+            container = program.config
+            message = (
+                f"It listens on the port {control.DEFAULT_PORT}, but its Service sends to {unserved[0]}. "
+                f'Declare that containerPort, or set PORT: "{unserved[0]}" in the rule\'s environment.'
+            )
+            pod.record_event(container.name, NOT_ADAPTED, message, True)
+            self._output.warn_once((container.image, message), f"{container.image}: {message}")
 
     async def _build_spec(
         self, rule: ImageRule, pod: ProgramPod, program: ContainerProcessOrTask, variables: Mapping[str, str]

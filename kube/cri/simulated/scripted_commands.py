@@ -16,7 +16,12 @@ Sleep = Callable[[float], Awaitable[None]]
 
 
 async def replay_scripted_command(
-    answers: Sequence[ScriptedCommand], command: Sequence[str], terminal: Terminal, sleep: Sleep
+    answers: Sequence[ScriptedCommand],
+    command: Sequence[str],
+    terminal: Terminal,
+    sleep: Sleep,
+    *,
+    has_program: bool = False,
 ) -> int:
     """Simulates a command by playing back its predefined output, and returns its exit code. If the command is
     an interactive shell, each command read from stdin is simulated in the same way.
@@ -24,6 +29,10 @@ async def replay_scripted_command(
     steps = find_command_steps(answers, command)
     if steps is not None:
         return await _replay_scripted_actions(steps, terminal, sleep)
+    if has_program and not answers:
+        message = f'"{" ".join(command)}" is not run: only a rule with hostImage: true allows exec.\n'
+        await _write_to_terminal(terminal, message.encode(), error=True)
+        return NOT_FOUND
     if is_shell(command) and len(command) == 1:
         return await _run_interactive_shell(answers, terminal, sleep)
     message = f'"{" ".join(command)}" has no scripted output: this container is simulated.'

@@ -68,7 +68,9 @@ class SimulatedStreams:
                 lambda data, stream: terminal.write(data, error=stream == "stderr"),
             )
         answers = container.behaviour.exec
-        return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
+        return await scripted_commands.replay_scripted_command(
+            answers, command, terminal, self._clock.sleep, has_program=container.program is not None
+        )
 
     def close_pod_ports(self, pod_uid: str) -> None:
         """Does nothing, because this class opens no ports. If a host program runs for a simulated pod, that

@@ -30,7 +30,9 @@ async def open_volume_directory(
         # A volume that is tied to no node has separate files in each process.
         belongs_here = volume.spec.node_affinity is not None or recorded == here
         if volumes.is_lasting and recorded != TEMPORARY and belongs_here:
-            raise ValueError(describe_missing_files(claim, pod_name, f"move them to {here}"))
+            raise ValueError(
+                describe_missing_files(claim, pod_name, f"on {gethostname()}, move them to {path}")
+            )
         remedy = f"copy them to {here}" if volumes.is_lasting else "start with a data directory that has them"
         warning = (
             f"the files of the PersistentVolume {volume.metadata.name} are missing, so the pod starts on an "

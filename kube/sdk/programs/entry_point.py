@@ -9,7 +9,7 @@ from operator import attrgetter
 from typing import Any
 
 from kube.base.sources import SourceError, import_source
-from kube.cri.programs.control import DEFAULT_PORT_VARIABLE
+from kube.cri.programs.control import DEFAULT_PORT, DEFAULT_PORT_VARIABLE
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.ports import LOOPBACK
 from kube.sdk.programs.program import PodProgram
@@ -82,7 +82,7 @@ async def _run_result(result: object, pod: PodProgram) -> object:
 async def _serve_application(app: object, pod: PodProgram) -> int:
     variables = pod.environment
     parser = ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
-    default = variables.get("PORT") or variables.get(DEFAULT_PORT_VARIABLE, "8000")
+    default = variables.get("PORT") or variables.get(DEFAULT_PORT_VARIABLE, DEFAULT_PORT)
     parser.add_argument("--port", type=int, default=default)
     parser.add_argument("--host", default="0.0.0.0")
     parser.add_argument("--threads", type=int, default=variables.get("WSGI_THREADS", "10"))

@@ -103,10 +103,10 @@ def test_after_an_edit_it_starts_and_prints_the_commands_that_resolve_what_is_le
     write(tmp_path / "k8s", edited)
     with terminal.up("-f k8s --data-dir data"):
         for target in ("secret/a", "pod/web", "pod db-0"):
-            terminal.run(terminal.wait_for_log(f"kubectl delete {target}.*"))
+            terminal.run(terminal.wait_for_log(f"kubectl --kubeconfig .* delete {target}.*"))
         terminal.run("kubectl rollout status statefulset/db")
     with terminal.up("-f k8s --data-dir data") as output:
-        assert "kubectl delete" not in output
+        assert " delete " not in output
         assert terminal.run("kubectl get pod/web -o jsonpath={..args}") == '["2"]'
     write(tmp_path / "k8s", {"b.json": build_pod(args=["2"], imagePullPolicy="Sometimes")})
     assert "b.json, line 1" in terminal.run("kube up --port 0 -f k8s --data-dir data", code=1)

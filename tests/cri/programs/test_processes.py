@@ -108,6 +108,12 @@ async def test_the_same_rule_works_on_real_nodes(real_node, tmp_path, runtime, h
     await check_application(rule, runtime=runtime, dns_upstreams=(), image_dir=tmp_path)
 
 
+async def test_an_application_whose_default_port_misses_its_service_gets_the_remedy():
+    rule = {"app": "applications:asgi", "directory": HERE}
+    async with Cluster(programs={"web": rule}, manifests=[build_service(), build_pod()]) as cluster:
+        assert 'set PORT: "8080"' in (await wait_for_event(cluster, "NotAdapted")).message
+
+
 async def test_a_rules_virtual_environment_needs_no_kube_actors(tmp_path):
     venv.create(tmp_path / "env")
     (tmp_path / "log.py").write_text("import sys\nasync def run(pod): print(sys.prefix)")
