@@ -154,7 +154,9 @@ async def test_a_controller_whose_keys_wait_in_its_work_queue_is_slow() -> None:
         assert (row["path"], row["depth"], row["queued"], row["problem"]) == ("/stuck", 0, 2, "slow")
 
 
-async def test_failing_actors_are_listed_among_many_whatever_their_exceptions_say() -> None:
+async def test_failing_actors_are_listed_among_many_whatever_their_exceptions_say(caplog) -> None:
+    caplog.set_level("CRITICAL", "kube")  # xdist can't report a log with a lone surrogate
+
     class UnprintableError(Exception):
         def __str__(self) -> str:
             raise TypeError

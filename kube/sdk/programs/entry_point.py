@@ -82,7 +82,7 @@ async def _run_result(result: object, pod: PodProgram) -> object:
 async def _serve_application(app: object, pod: PodProgram) -> int:
     variables = pod.environment
     parser = ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
-    default = variables.get("PORT") or variables.get(DEFAULT_PORT_VARIABLE, DEFAULT_PORT)
+    default = variables.get("PORT") or variables.get(DEFAULT_PORT_VARIABLE) or DEFAULT_PORT
     parser.add_argument("--port", type=int, default=default)
     parser.add_argument("--host", default="0.0.0.0")
     parser.add_argument("--threads", type=int, default=variables.get("WSGI_THREADS", "10"))
