@@ -7,6 +7,7 @@ import os
 import sys
 from collections.abc import Sequence
 from importlib import import_module
+from importlib.abc import Loader
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
 from operator import attrgetter
@@ -98,6 +99,17 @@ class _Finder:
         return spec
 
 
+class _ScenariosFinder(Loader):
+    """Imports `kube.scenarios` and its modules by the names that they had up to 0.8.0."""
+
+    def find_spec(self, name: str, _path: Sequence[str] | None, _target: object = None) -> ModuleSpec | None:
+        return ModuleSpec(name, self) if name.startswith("kube.scenarios") else None
+
+    def exec_module(self, module: ModuleType) -> None:
+        earlier = module.__name__.replace("scenarios", "simulation.scenario", 1)
+        sys.modules[module.__name__] = import_module(earlier)
+
+
 def adapt_to_installed_release() -> None:
     """Does nothing if the installed kube-actors has the current names."""
     for table, is_installed in (
@@ -111,5 +123,7 @@ def adapt_to_installed_release() -> None:
         sys.meta_path.insert(0, _Finder)
         for name in RENAMED.keys() & sys.modules.keys():
             _add_current_names(sys.modules[name])
+    if find_spec("kube.scenarios") is None:
+        sys.meta_path.insert(0, _ScenariosFinder())
     if find_spec("kube.base.process") is None and find_spec("kube.base.descriptors"):
         sys.modules["kube.base.process.descriptors"] = import_module("kube.base.descriptors")

@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from kube.dashboard.server import Dashboard
     from kube.etcd.client.config import Etcd3Config
     from kube.kubelet.config import KubeletConfig
+    from kube.scenarios.run import simulate
     from kube.sdk.client import Client
     from kube.sdk.controller import Controller, Operator
     from kube.sdk.convert import from_dict, to_dict, to_yaml
@@ -56,7 +57,6 @@ if TYPE_CHECKING:
     from kube.sdk.triggers import generation_changed
     from kube.sdk.units import parse_duration, parse_quantity
     from kube.sdk.webhooks.webhook import Webhook
-    from kube.simulation.scenario.run import simulate
     from kube.snapshots.snapshot import Snapshot, SnapshotError
     from kube.store.wal.disk import DataDirectoryError
     from kube.tracing.options import TracingOptions
@@ -113,7 +113,7 @@ else:
         "parse_duration": "kube.sdk.units",
         "parse_quantity": "kube.sdk.units",
         "run_benchmark": "kube.bench",
-        "simulate": "kube.simulation.scenario.run",
+        "simulate": "kube.scenarios.run",
         "to_dict": "kube.sdk.convert",
         "to_yaml": "kube.sdk.convert",
         "write_kubeconfig": "kube.client.kubeconfig.kubeconfig:write",

@@ -56,16 +56,10 @@ if TYPE_CHECKING:
     from kube.cri.simulated.timelines import Phase
     from kube.dashboard.interface import RunningCluster
     from kube.kubelet.config import ExtraMount
-    from kube.scheduler.config.load import SchedulerConfiguration
-    from kube.scheduler.explain import Explanation, NodeExplanation
-    from kube.sdk.client import Object, Predicate, Source, Target
-    from kube.sdk.pods.streams import PodStreams
-    from kube.sdk.reconciler import Reconcile, WatchPredicate
-    from kube.shake.core.differences import Difference, DifferenceKey
-    from kube.simulation.scenario.inputs.files import LoadedScenario
-    from kube.simulation.scenario.ledger import LedgerEntry
-    from kube.simulation.scenario.measuring.collector import PodStage
-    from kube.simulation.scenario.result import (
+    from kube.scenarios.inputs.files import LoadedScenario
+    from kube.scenarios.ledger import LedgerEntry
+    from kube.scenarios.measuring.collector import PodStage
+    from kube.scenarios.result import (
         AutoscalerAtMaximum,
         Availability,
         AvailabilityGap,
@@ -79,9 +73,15 @@ if TYPE_CHECKING:
         WaitTimes,
         WorkloadResult,
     )
-    from kube.simulation.scenario.result import Cause as GapCause
-    from kube.simulation.scenario.result import Result as ScenarioResult
-    from kube.simulation.scenario.run import Progress
+    from kube.scenarios.result import Cause as GapCause
+    from kube.scenarios.result import Result as ScenarioResult
+    from kube.scenarios.run import Progress
+    from kube.scheduler.config.load import SchedulerConfiguration
+    from kube.scheduler.explain import Explanation, NodeExplanation
+    from kube.sdk.client import Object, Predicate, Source, Target
+    from kube.sdk.pods.streams import PodStreams
+    from kube.sdk.reconciler import Reconcile, WatchPredicate
+    from kube.shake.core.differences import Difference, DifferenceKey
     from kube.testing.blocking import BlockingContext, BlockingStream
     from kube.testing.thread import BlockingFaults, BlockingRule
     from kube.why.answer import Answer as WhyAnswer
@@ -99,9 +99,9 @@ else:
         "AuditPolicy": "kube.apiserver.audit.policy:Policy",
         "AuditWebhookOptions": "kube.apiserver.audit.options:WebhookOptions",
         "AuthenticationConfiguration": "kube.apiserver.authentication.configuration",
-        "AutoscalerAtMaximum": "kube.simulation.scenario.result",
-        "Availability": "kube.simulation.scenario.result",
-        "AvailabilityGap": "kube.simulation.scenario.result",
+        "AutoscalerAtMaximum": "kube.scenarios.result",
+        "Availability": "kube.scenarios.result",
+        "AvailabilityGap": "kube.scenarios.result",
         "BenchmarkResult": "kube.bench",
         "BenchmarkRow": "kube.bench",
         "BlockingContext": "kube.testing.blocking",
@@ -114,18 +114,18 @@ else:
         "Clock": "kube.base.clock",
         "Configuration": "kube.cluster.config",
         "Connection": "kube.client.kubeconfig.connection",
-        "ControlPlaneLoss": "kube.simulation.scenario.result",
+        "ControlPlaneLoss": "kube.scenarios.result",
         "CrdOptions": "kube.client.classes.model",
         "Difference": "kube.shake.core.differences",
         "DifferenceKey": "kube.shake.core.differences",
-        "DrainImpact": "kube.simulation.scenario.result",
+        "DrainImpact": "kube.scenarios.result",
         "Duration": "kube.apimachinery.time",
         "EventRecorder": "kube.client.events",
-        "ExpectationResult": "kube.simulation.scenario.result",
+        "ExpectationResult": "kube.scenarios.result",
         "Explanation": "kube.scheduler.explain",
         "ExtraMount": "kube.kubelet.config",
         "FaultSelection": "kube.apiserver.testbench.rules:Selection",
-        "GapCause": "kube.simulation.scenario.result:Cause",
+        "GapCause": "kube.scenarios.result:Cause",
         "Gather": "kube.controllers.framework.interface",
         "HasMetadata": "kube.client.keys",
         "InProcessWebhooks": "kube.apiserver.webhook.in_process",
@@ -135,28 +135,28 @@ else:
         "Kind": "kube.client.kinds",
         "LabelMatcher": "kube.client.cache.lister",
         "Lister": "kube.client.cache.lister",
-        "LedgerEntry": "kube.simulation.scenario.ledger",
+        "LedgerEntry": "kube.scenarios.ledger",
         "Listers": "kube.controllers.framework.interface",
-        "Load": "kube.simulation.scenario.result",
-        "LoadedScenario": "kube.simulation.scenario.inputs.files",
+        "Load": "kube.scenarios.result",
+        "LoadedScenario": "kube.scenarios.inputs.files",
         "Logger": "kube.base.logging",
         "ManagedController": "kube.controllers.framework.interface",
         "Metrics": "kube.base.metrics",
         "MutationDetector": "kube.client.cache.mutation_detector",
         "NodeExplanation": "kube.scheduler.explain",
-        "NodeRow": "kube.simulation.scenario.result",
+        "NodeRow": "kube.scenarios.result",
         "Object": "kube.sdk.client",
         "ObjectList": "kube.client.interface",
-        "Outage": "kube.simulation.scenario.result",
+        "Outage": "kube.scenarios.result",
         "Patch": "kube.client.interface",
         "PatchBody": "kube.client.typed",
         "Phase": "kube.cri.simulated.timelines",
         "PodAnswer": "kube.why.answer",
-        "PodStage": "kube.simulation.scenario.measuring.collector",
+        "PodStage": "kube.scenarios.measuring.collector",
         "PodStatusGroup": "kube.why.workloads",
         "PodStreams": "kube.sdk.pods.streams",
         "Predicate": "kube.sdk.client",
-        "Progress": "kube.simulation.scenario.run",
+        "Progress": "kube.scenarios.run",
         "Quantity": "kube.apimachinery.quantity",
         "ReadLog": "kube.why.answer",
         "Reconcile": "kube.sdk.reconciler",
@@ -167,7 +167,7 @@ else:
         "ReviewWebhook": "kube.apiserver.webhook.review",
         "RunningCluster": "kube.dashboard.interface",
         "RuntimeHandler": "kube.cri.interface",
-        "ScenarioResult": "kube.simulation.scenario.result:Result",
+        "ScenarioResult": "kube.scenarios.result:Result",
         "SchedulerConfiguration": "kube.scheduler.config.load",
         "SchedulingDecision": "kube.why.decision",
         "SeededRandom": "kube.base.chance",
@@ -175,7 +175,7 @@ else:
         "SigningKey": "kube.apiserver.authentication.jwt",
         "Source": "kube.sdk.client",
         "Span": "kube.base.durations",
-        "StepResult": "kube.simulation.scenario.result",
+        "StepResult": "kube.scenarios.result",
         "Target": "kube.sdk.client",
         "TaskOwner": "kube.base.concurrency.tasks",
         "Time": "kube.apimachinery.time",
@@ -185,7 +185,7 @@ else:
         "TypedClient": "kube.client.typed",
         "VerifyingKey": "kube.apiserver.authentication.jwt",
         "WaitSynced": "kube.actors.controller_manager",
-        "WaitTimes": "kube.simulation.scenario.result",
+        "WaitTimes": "kube.scenarios.result",
         "WatchEvent": "kube.apimachinery.watch",
         "WatchPredicate": "kube.sdk.reconciler",
         "WebhookAuthorization": "kube.apiserver.authorization.options",
@@ -193,7 +193,7 @@ else:
         "WhyAnswer": "kube.why.answer:Answer",
         "WhyFinding": "kube.why.evidence:Finding",
         "WorkloadAnswer": "kube.why.workloads:Workload",
-        "WorkloadResult": "kube.simulation.scenario.result",
+        "WorkloadResult": "kube.scenarios.result",
     }
     __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 

@@ -30,7 +30,7 @@ FORBIDDEN = {
     "a folder of one machine": r"/(?:work|root|opt|tmp)/|/home/\w|\.pyenv\b",
 }
 # Folders of tests that mirror no folder: whole programs and documents, what every kind of store or client promises, real processes.
-WHOLE = {"conformance", "docs", "e2e", "host", "integration", "simulation", "testdata"}
+WHOLE = {"compatibility", "docs", "e2e", "host", "integration", "simulation", "testdata"}
 WHOLE_PARTS = {"sdk/contract", "store/contract", "etcd/processes", "etcd/suites"}
 # Packages whose tests lie beside those of the package that holds them.
 BESIDE = {

@@ -62,6 +62,11 @@ MOVED_MODULES: Final = MappingProxyType(
 )
 """Maps each old module name to its current name."""
 
+MOVED_PACKAGES: Final = MappingProxyType(
+    {"kube.simulation.scenario": "kube.scenarios", "kube.simulation.questions": "kube.scenarios.questions"}
+)
+"""Packages that moved with all their modules."""
+
 _ALIASED_NAMES: Final = frozenset((*MOVED_MODULES, *(each.rpartition(".")[0] for each in MOVED_MODULES)))
 
 RENAMED_CLASSES: Final = (
@@ -87,6 +92,13 @@ def _resolve_moved_module(earlier: str) -> str:
     return present
 
 
+def _resolve_moved_package(name: str) -> str | None:
+    for earlier, present in MOVED_PACKAGES.items():
+        if f"{name}.".startswith(f"{earlier}."):
+            return present + name.removeprefix(earlier)
+    return None
+
+
 class AliasFinder:
     """Imports moved modules by their old names. It is first in ``sys.meta_path``, because git leaves the
     ``__pycache__`` of a moved package behind, and Python would import that directory as an empty package.
@@ -94,7 +106,9 @@ class AliasFinder:
 
     @classmethod
     def find_spec(cls, name: str, path: Sequence[str] | None, _target: object = None, /) -> ModuleSpec | None:
-        if name not in _ALIASED_NAMES or ((found := PathFinder.find_spec(name, path)) and found.origin):
+        if name not in _ALIASED_NAMES and not _resolve_moved_package(name):
+            return None
+        if name in _ALIASED_NAMES and (found := PathFinder.find_spec(name, path)) and found.origin:
             return None
         is_package = any(earlier.startswith(f"{name}.") for earlier in MOVED_MODULES)
         return ModuleSpec(name, cls, is_package=is_package)  # type: ignore[arg-type]  # a duck-typed loader
@@ -105,7 +119,9 @@ class AliasFinder:
 
     @staticmethod
     def exec_module(module: ModuleType) -> None:
-        if module.__name__ in MOVED_MODULES and hasattr(module, "__path__"):
+        if moved := _resolve_moved_package(module.__name__):
+            sys.modules[module.__name__] = import_module(moved)
+        elif module.__name__ in MOVED_MODULES and hasattr(module, "__path__"):
             vars(module)["__getattr__"] = build_moved_module_getattr(module.__name__)
         elif module.__name__ in MOVED_MODULES:
             present = sys.modules[module.__name__] = import_module(_resolve_moved_module(module.__name__))

@@ -13,9 +13,9 @@ from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.names import name_is_dns_label
 from kube.base.chance import SeededRandom
 from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.simulation.scenario.inputs.arrivals import generate_arrivals
-from kube.simulation.scenario.inputs.definition import Arrivals, Count, Manifest
-from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds, SecondsWithUnit
+from kube.scenarios.inputs.arrivals import generate_arrivals
+from kube.scenarios.inputs.definition import Arrivals, Count, Manifest
+from kube.scenarios.inputs.values import RatePerSecond, Seconds, SecondsWithUnit
 
 ACTIONS = ("create", "patch", "scale", "churn", "delete", "get")
 

@@ -1,6 +1,6 @@
 """Settings for how simulated nodes and pods behave, and an event loop that runs on virtual time.
 
-On this loop, a run depends only on its seed, not on host speed or PYTHONHASHSEED. The ``scenario`` package
+On this loop, a run depends only on its seed, not on host speed or PYTHONHASHSEED. ``kube.scenarios``
 uses the loop to run users' workloads for ``kube simulate``.
 """
 

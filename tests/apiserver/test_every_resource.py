@@ -17,7 +17,7 @@ from kube.api.resources import Resource, build_builtin_resource_table
 from kube.apimachinery.serializer import encode
 from kube.testing.thread import cluster_in_thread
 from tests.apiserver.every_resource import TABLE_OF_ROWS, Row
-from tests.conformance.rest import METADATA, METADATA_LIST, TABLE, Rest
+from tests.compatibility.rest import METADATA, METADATA_LIST, TABLE, Rest
 
 RESOURCES = {row.gvr: row for row in build_builtin_resource_table()}
 GENERIC_VERBS = {"create", "get", "list", "watch", "update", "patch", "delete"}

@@ -25,7 +25,7 @@ from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.client.kubeconfig import kubeconfig
 from tests.apiserver.every_resource import definition
-from tests.conformance.rest import MERGE_PATCH, Rest
+from tests.compatibility.rest import MERGE_PATCH, Rest
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 APPLY = "application/apply-patch+yaml"

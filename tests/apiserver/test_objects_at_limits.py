@@ -19,7 +19,7 @@ from kube.apiserver.storage.headroom import CREATE_HEADROOM_BYTES
 from kube.store.kv import MAX_REQUEST_BYTES
 from kube.testing.thread import cluster_in_thread
 from tests.apiserver.test_free_form import APPLY, PROTOBUF, define_things
-from tests.conformance.rest import MERGE_PATCH, Rest
+from tests.compatibility.rest import MERGE_PATCH, Rest
 
 THING = ("example.com/v1", "Thing", "/apis/example.com/v1/namespaces/default/things")
 CONFIG_MAP = ("v1", "ConfigMap", "/api/v1/namespaces/default/configmaps")

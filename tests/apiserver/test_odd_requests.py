@@ -26,7 +26,7 @@ from kube.apimachinery.errors import ApiError
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.programs.program import PodProgram
 from tests.apiserver.test_free_form import define_things
-from tests.conformance.rest import JSON, MERGE_PATCH, SECONDS, TABLE, Reply, Rest
+from tests.compatibility.rest import JSON, MERGE_PATCH, SECONDS, TABLE, Reply, Rest
 from tests.tracing.collector import Collector, collecting
 
 SEED = 32

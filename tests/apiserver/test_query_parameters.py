@@ -22,7 +22,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from tests.apiserver.every_resource import TABLE_OF_ROWS, definition
 from tests.apiserver.test_free_form import ANYTHING, APPLY, THINGS, started
-from tests.conformance.rest import MERGE_PATCH, Reply, Rest
+from tests.compatibility.rest import MERGE_PATCH, Reply, Rest
 
 NUMBERS = count(1)
 CONTAINERS = [{"name": name, "image": "a", "resources": {"requests": {"cpu": "1m"}}} for name in "ab"]

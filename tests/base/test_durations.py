@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.base import durations
 from kube.base.durations import parse_positive_duration, parse_seconds
-from kube.simulation.scenario.inputs.values import to_seconds
+from kube.scenarios.inputs.values import to_seconds
 
 PARSERS = pytest.mark.parametrize(
     "parse",

@@ -2,7 +2,7 @@ import pytest
 
 from kube.testing import KubeServer
 from tests.bench.fake_server import FakeServer
-from tests.cli.test_bench_run import in_a_folder_of_its_own  # noqa: F401  # a fixture for all tests here
+from tests.bench.test_workloads import in_a_folder_of_its_own  # noqa: F401  # a fixture for all tests here
 
 
 @pytest.fixture

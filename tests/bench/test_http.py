@@ -19,7 +19,7 @@ from kube.bench.reporting import busy
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result
 from tests.bench.fake_server import chunk
-from tests.cli.test_bench_command import kubeconfig_of
+from tests.cli.bench.test_command import kubeconfig_of
 from tests.models import for_each_seed
 
 

@@ -17,7 +17,7 @@ from kube.bench.inputs.templates import Copier
 from kube.cli.bench import command
 from kube.cli.bench import run as run_command
 from tests.bench.manifests import CLAIM, VERSIONS, deployment, obj, page_crd, save, save_steps, service
-from tests.cli.test_bench_run import medians
+from tests.bench.test_workloads import medians
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 

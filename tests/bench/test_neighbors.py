@@ -8,7 +8,7 @@ from kube.bench import BenchmarkError
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.running.cleanup import Cleanup
 from tests.bench.manifests import CLAIM, deployment, obj, save, save_steps, service
-from tests.cli.test_bench_run import measure, medians
+from tests.bench.test_workloads import measure, medians
 from tests.e2e.harness import Kubectl, first_kubectl
 
 pytestmark = pytest.mark.long

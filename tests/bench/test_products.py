@@ -16,7 +16,7 @@ from kube.bench.running.runner import Run
 from kube.cli.bench import run as run_command
 from kube.sdk.sources import read_objects
 from tests.bench.manifests import CLAIM, deployment, obj, save, service
-from tests.cli.test_bench_run import measure, medians
+from tests.bench.test_workloads import measure, medians
 from tests.e2e.harness import Kubectl, first_kubectl
 
 FOLDER = os.environ.get("KUBE_TEST_MANIFESTS")

@@ -18,7 +18,7 @@ from kube.bench.run import RunOptions, run_plan
 from kube.bench.running.preparation import NEW_CRD_SECONDS
 from tests.bench.manifests import obj, plan_of, pod, pvc, save
 from tests.bench.running.test_steps import READY, SECRET
-from tests.cli.test_bench_command import kubeconfig_of
+from tests.cli.bench.test_command import kubeconfig_of
 from tests.platforms import needs
 
 USUAL = RunOptions(

@@ -26,7 +26,7 @@ from kube.dashboard.server import Dashboard
 from tests.apiserver.test_secrecy import CANARY, NEEDLES, SECRETS
 from tests.cli.commands import leaf_commands
 from tests.cli.envtest import test_programs
-from tests.conformance.rest import TABLE
+from tests.compatibility.rest import TABLE
 from tests.cri.gate import require_user_namespaces
 from tests.cri.images.building import Built, entry, layer
 from tests.e2e.harness import READY, REPOSITORY

@@ -19,7 +19,7 @@ import pytest
 from kube.bench.inputs.plan import Plan
 from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.simulation.scenario.inputs.reader import read
+from kube.scenarios.inputs.reader import read
 from tests.docs.background import Background
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
 from tests.platforms.home import home_variables

@@ -167,6 +167,12 @@ def test_an_alias_has_the_objects_of_the_present_module(earlier: str) -> None:
     assert {name: getattr(alias, name) for name in own} == own
 
 
+@pytest.mark.parametrize("earlier", ["scenario", "scenario.inputs.files", "questions.answer"])
+def test_the_modules_of_a_moved_package_keep_their_earlier_names(earlier: str) -> None:
+    present = f"kube.scenarios.{earlier}".replace("scenarios.scenario", "scenarios")
+    assert import_module(f"kube.simulation.{earlier}") is import_module(present)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("module", ["kube.testing.seeds", "kube.simulation.seeds"])
 def test_a_module_that_has_moved_still_runs_as_a_program(module: str) -> None:

@@ -37,8 +37,8 @@ from kube.cri.images.documents import ImageError
 from kube.etcd.backup.bolt.pages import BRANCH, BRANCH_ELEMENT, LEAF, LEAF_ELEMENT, PAGE
 from kube.etcd.backup.bolt.reader import read_newest_meta_page
 from kube.etcd.backup.file import BackupError, backup_status, encode_backup, read_backup
+from kube.scenarios.inputs import reader, trace
 from kube.sdk import sources
-from kube.simulation.scenario.inputs import reader, trace
 from kube.snapshots import contents
 from kube.snapshots.snapshot import Snapshot, SnapshotError
 from kube.store.raft.storage import MemoryStorage

@@ -40,6 +40,7 @@ PARTS = (
         "kube.cri.programs.preflight",
         "kube.cri.programs.runner",
         "kube.dashboard",
+        "kube.scenarios",
         "kube.simulation",
         "kube.tracing.tracer",
         "kube.why.answer",

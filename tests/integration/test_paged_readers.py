@@ -15,7 +15,7 @@ from kube.apiserver.storage import etcd3
 from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.interface import ListOptions, Selection
 from kube.cluster import directory
-from kube.simulation.questions import live
+from kube.scenarios.questions import live
 from kube.snapshots import store as snapshots
 from kube.store.wal.disk import DataDirectoryError
 from tests.cluster.harness import build_namespaced, create_cluster, on_virtual_time, open_virtual_store

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from kube import Snapshot, SnapshotError
+from kube.scenarios.inputs.origin import SourceCluster
 from kube.sdk import sources
-from kube.simulation.scenario.inputs.origin import SourceCluster
 from tests.snapshots.test_archives import CLUSTER_INFO, FOLDER, INTERNAL_FORMAT, tar
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "cluster-dump.yaml"

@@ -24,9 +24,9 @@ from kube.bench.inputs.sources import COPY, CRD, RUN, SCALABLE, Source, count_ki
 from kube.bench.reporting.results import Threshold
 from kube.client.documents import DocumentError, parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
+from kube.scenarios.inputs.manifest_files import decode_item, iter_manifest_items
+from kube.scenarios.inputs.values import decode_custom_value
 from kube.sdk.sources import ManifestItem
-from kube.simulation.scenario.inputs.manifest_files import decode_item, iter_manifest_items
-from kube.simulation.scenario.inputs.values import decode_custom_value
 
 FILES = Path(__file__).with_name("files")
 SHIPPED = ("pod-density", "deployments", "churn", "crd-scale")

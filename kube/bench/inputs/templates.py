@@ -20,7 +20,7 @@ from kube.bench.inputs.sources import (
     find_values,
     get_map,
 )
-from kube.simulation.scenario.inputs.references import find_pod_labels_and_selectors, rewrite_references
+from kube.scenarios.inputs.references import find_pod_labels_and_selectors, rewrite_references
 
 _NAME_LABEL = "kubernetes.io/metadata.name"
 

@@ -8,9 +8,9 @@ from math import log10
 
 from kube.bench.reporting import busy, overview
 from kube.bench.reporting.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
-from kube.simulation.scenario.reporting import charts
-from kube.simulation.scenario.reporting.report_style import STYLE
-from kube.simulation.scenario.result import Outage
+from kube.scenarios.reporting import charts
+from kube.scenarios.reporting.report_style import STYLE
+from kube.scenarios.result import Outage
 
 TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
     ("B", "KB", "MB"), "Memory"

@@ -21,7 +21,7 @@ from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result
 from kube.bench.run import RunOptions, run_plan
 from kube.bench.worker import run_worker
-from kube.simulation.scenario.inputs.values import RatePerSecond, Seconds, decode_custom_value
+from kube.scenarios.inputs.values import RatePerSecond, Seconds, decode_custom_value
 
 DESCRIPTION = (
     "Each run has new namespaces, and a new `kube up` unless a kubeconfig is given. Requests are sent over HTTP/1.1 "

@@ -130,7 +130,7 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.simulate import process  # noqa: PLC0415  # lazy import: keeps --help fast
-    from kube.simulation.scenario.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.scenarios.ledger import parse_accepted_reasons  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {process.EXTERNAL_SCHEDULER_CONFIG_ERROR}")
@@ -210,7 +210,7 @@ def _validate_capacity_query_flags(
 
 def _check_can_overwrite(report: Path) -> None:
     """Raises CommandError if the default report path would overwrite a file that is not an earlier report."""
-    from kube.simulation.scenario.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # lazy import: keeps --help fast
+    from kube.scenarios.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # lazy import: keeps --help fast
 
     if report.is_dir() or (report.exists() and GENERATOR_META_TAG.encode() not in report.read_bytes()[:1000]):
         raise CommandError(f"{report} exists and is not a report: name another file with --report")

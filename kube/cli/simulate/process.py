@@ -23,15 +23,15 @@ from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
 from kube.cluster.cluster import Cluster
-from kube.simulation.scenario.cross_checks import ContradictionError
-from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
-from kube.simulation.scenario.ledger import EXIT_STATUS, overall_outcome
-from kube.simulation.scenario.measuring.collector import PodStage
-from kube.simulation.scenario.measuring.pod_log import PodTimeline, PodTimelineCsvRow
-from kube.simulation.scenario.other_scheduler import wait_for_scheduler
-from kube.simulation.scenario.reporting import verdict
-from kube.simulation.scenario.reporting.report import render_html_report as page
-from kube.simulation.scenario.reporting.summary import (
+from kube.scenarios.cross_checks import ContradictionError
+from kube.scenarios.inputs.files import LoadedScenario, load_scenario
+from kube.scenarios.ledger import EXIT_STATUS, overall_outcome
+from kube.scenarios.measuring.collector import PodStage
+from kube.scenarios.measuring.pod_log import PodTimeline, PodTimelineCsvRow
+from kube.scenarios.other_scheduler import wait_for_scheduler
+from kube.scenarios.reporting import verdict
+from kube.scenarios.reporting.report import render_html_report as page
+from kube.scenarios.reporting.summary import (
     MAX_TEXT_ROWS,
     WORKLOAD_HEADINGS,
     build_comparison_table,
@@ -42,10 +42,10 @@ from kube.simulation.scenario.reporting.summary import (
     mean,
     select_eventful_workloads,
 )
-from kube.simulation.scenario.reporting.unchecked import describe_assumptions, describe_unchecked
-from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
-from kube.simulation.scenario.result import Result
-from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_time
+from kube.scenarios.reporting.unchecked import describe_assumptions, describe_unchecked
+from kube.scenarios.reporting.words import format_duration, format_number, format_percent, pluralize
+from kube.scenarios.result import Result
+from kube.scenarios.run import Progress, ScenarioRun, run_in_virtual_time
 
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""

@@ -26,17 +26,17 @@ from kube.client.errors import KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
-from kube.simulation.questions import live
-from kube.simulation.questions.answer import SimulationAnswer
-from kube.simulation.questions.fewest_nodes import find_fewest_nodes
-from kube.simulation.questions.headroom import compute_headroom
-from kube.simulation.questions.simulator import Simulator, refuse_to_overwrite_user_file
-from kube.simulation.questions.survival import check_workloads_survive_outages
-from kube.simulation.scenario.inputs import values
-from kube.simulation.scenario.inputs.origin import SourceCluster
-from kube.simulation.scenario.ledger import EXIT_STATUS
-from kube.simulation.scenario.names import format_name_list
-from kube.simulation.scenario.reporting.unchecked import describe_assumptions, describe_unchecked
+from kube.scenarios.inputs import values
+from kube.scenarios.inputs.origin import SourceCluster
+from kube.scenarios.ledger import EXIT_STATUS
+from kube.scenarios.names import format_name_list
+from kube.scenarios.questions import live
+from kube.scenarios.questions.answer import SimulationAnswer
+from kube.scenarios.questions.fewest_nodes import find_fewest_nodes
+from kube.scenarios.questions.headroom import compute_headroom
+from kube.scenarios.questions.simulator import Simulator, refuse_to_overwrite_user_file
+from kube.scenarios.questions.survival import check_workloads_survive_outages
+from kube.scenarios.reporting.unchecked import describe_assumptions, describe_unchecked
 from kube.snapshots.snapshot import Snapshot
 
 _START_OF_DUMP: Final = b'{"apiVersion":"v1","kind":"List"'

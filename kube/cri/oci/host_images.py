@@ -23,8 +23,8 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import host_root
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.rootfs import HOST, overlay_options_suffix
-from kube.cri.programs.bootstrap import IMPORT_PATH_VARIABLE
 from kube.cri.programs.entry_points import (
+    IMPORT_PATH_VARIABLE,
     adapt_to_container,
     build_base_environment,
     build_import_path_variable,

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Final
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
-from kube.cri.programs import bootstrap
 from kube.cri.programs.control import DEFAULT_PORT_VARIABLE
 from kube.cri.programs.rules import ImageRule
 
@@ -22,6 +21,10 @@ _INHERITED_BY_HOST_IMAGES: Final = (
 _SCRIPTS_DIR_NAME: Final = "Scripts" if os.name == "nt" else "bin"
 _REFERENCE_PATTERN: Final = re.compile(r"\$\((\w+)\)")
 POD_PORT_PATTERN: Final = re.compile(r"POD_PORT_([0-9]{1,5})")
+BOOTSTRAP_SCRIPT: Final = str(Path(__file__).parents[2] / "sdk" / "programs" / "bootstrap.py")
+"""Runs ``module:name`` in the pod's process."""
+IMPORT_PATH_VARIABLE: Final = "KUBE_PROGRAM_IMPORT_PATH"
+"""Holds the cache tag of the cluster's Python, such as ``cpython-313``, and then its import path."""
 _SERVICE_VARIABLE_PATTERN: Final = re.compile(r"(?!KUBERNETES_SERVICE_)\w+_SERVICE_(?:HOST|PORT\w*)")
 
 
@@ -32,7 +35,7 @@ def get_python(rule: ImageRule) -> str:
 
 
 def build_entry_point(rule: ImageRule) -> list[str]:
-    return [get_python(rule), bootstrap.__file__, rule.app] if rule.app else rule.argv
+    return [get_python(rule), BOOTSTRAP_SCRIPT, rule.app] if rule.app else rule.argv
 
 
 def build_base_environment(rule: ImageRule, host: Mapping[str, str]) -> dict[str, str]:
@@ -59,7 +62,7 @@ def build_base_environment(rule: ImageRule, host: Mapping[str, str]) -> dict[str
 
 def build_import_path_variable() -> dict[str, str]:
     paths = [str(Path(each).absolute()) for each in (*sys.path, str(Path(__file__).parents[3]))]
-    return {bootstrap.IMPORT_PATH_VARIABLE: os.pathsep.join((str(sys.implementation.cache_tag), *paths))}
+    return {IMPORT_PATH_VARIABLE: os.pathsep.join((str(sys.implementation.cache_tag), *paths))}
 
 
 def build_rule_environment(

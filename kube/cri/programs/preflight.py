@@ -12,7 +12,7 @@ from typing import Final
 from kube.apimachinery.config_files import ConfigurationError
 from kube.base.logging import USER, get_logger
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.programs import bootstrap, entry_points
+from kube.cri.programs import entry_points
 from kube.cri.programs.rules import ImageRule
 
 _SHELL_WORD_PATTERN: Final = re.compile(r"&&?|\|\|?|\S*;|[12&]?>\S*|<|\S*\$\{?[A-Z_]\S*")
@@ -73,7 +73,7 @@ def _find_problem(rule: ImageRule) -> str:
 def _find_module_problem(rule: ImageRule, variables: dict[str, str]) -> str:
     if getattr(sys, "frozen", False):
         return "a packaged application can't start Python: use a coroutine function or a command"
-    command = (entry_points.get_python(rule), bootstrap.__file__, "--check", rule.app)
+    command = (entry_points.get_python(rule), entry_points.BOOTSTRAP_SCRIPT, "--check", rule.app)
     try:
         done = subprocess.run(  # noqa: S603  # the user configured this program
             command,

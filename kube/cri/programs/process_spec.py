@@ -6,7 +6,7 @@ from contextlib import suppress
 from functools import partial
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
-from kube.cri.programs import bootstrap, entry_points, hook_setup
+from kube.cri.programs import entry_points, hook_setup
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
@@ -59,7 +59,7 @@ class ProcessSpec:
     @property
     def asks_for_ports(self) -> bool:
         """Whether the process is ``kube program``, which gets its ports while it runs."""
-        return bootstrap.__file__ in self.command or "kube program " in " ".join(self.command)
+        return entry_points.BOOTSTRAP_SCRIPT in self.command or "kube program " in " ".join(self.command)
 
     def _build_environment(self, node_variables: Mapping[str, str]) -> dict[str, str]:
         rule = self._rule

@@ -1,7 +1,7 @@
 """Requests whose response depends on a feature gate, and what it contains with the gate on and off.
 
 The expectations come from the source of each release. Those for 1.33 and 1.34 are also checked against a real
-kube-apiserver, in tests/conformance/test_gates_beside_kubernetes.py.
+kube-apiserver, in tests/compatibility/test_gates_beside_kubernetes.py.
 """
 
 import json
@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from tests.conformance.rest import JSON, MERGE_PATCH, Reply, Rest
+from tests.compatibility.rest import JSON, MERGE_PATCH, Reply, Rest
 
 PODS = "/api/v1/namespaces/default/pods"
 SETS = "/apis/apps/v1/namespaces/default/statefulsets"

@@ -16,7 +16,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.testing.thread import cluster_in_thread
 from tests.api.releases.gate_cases import GATES, PODS, describe_reply, run_steps
-from tests.conformance.rest import Rest
+from tests.compatibility.rest import Rest
 
 BARE: dict[str, Any] = {
     "nodes": 0,

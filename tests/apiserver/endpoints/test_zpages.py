@@ -8,7 +8,7 @@ import yaml
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.testing.thread import cluster_in_thread
-from tests.conformance.rest import Rest
+from tests.compatibility.rest import Rest
 
 TOKENS = {
     "token-of-monitor": UserInfo(username="monitor", groups=("system:monitoring",)),

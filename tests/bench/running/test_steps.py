@@ -15,7 +15,7 @@ from kube.bench.running.explanation import explain
 from kube.bench.running.monitor import MOST_POINTS, OverloadDetector, RunTimeline
 from tests.bench.manifests import deployment, obj, patch_step, plan_of, pod, pvc, workload
 from tests.bench.running.test_preparation import APART, GUEST, prepare
-from tests.cli.test_bench_run import fixed_overload
+from tests.bench.test_workloads import fixed_overload
 
 GET, DELETE = {"get": "a"}, {"delete": "a"}
 RELABEL = patch_step(metadata={"labels": {"a": "b"}})

@@ -18,7 +18,7 @@ from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.tracing import load_tracing_options
 from kube.cli.simulate.command import simulate
 from kube.cli.up import command as up
-from kube.simulation.scenario.inputs.files import load_scenario
+from kube.scenarios.inputs.files import load_scenario
 
 AUTHORITY = CertificateAuthority.create(0, SeededRandom(1)).pair
 KEY = generate_token_signing_key(SeededRandom(1)).decode()

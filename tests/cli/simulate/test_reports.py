@@ -17,8 +17,8 @@ from tests.apiserver.test_secrecy import CANARY
 from tests.cli.test_commands import kube
 from tests.cli.test_secrets import POD_SPEC, SCRIPT, SECRET, leaks
 from tests.platforms.home import home_variables
-from tests.simulation.questions import dumps
-from tests.simulation.scenario.objects import workload, write
+from tests.scenarios.objects import workload, write
+from tests.scenarios.questions import dumps
 
 pytestmark = pytest.mark.long
 

@@ -12,10 +12,10 @@ import pytest
 from kube import Cluster
 from kube.client.kubeconfig import kubeconfig as files
 from tests.cli.test_commands import kube
-from tests.simulation.questions.dumps import deployment, write_dump
-from tests.simulation.questions.test_omissions import HEALTHY, OPERATED
-from tests.simulation.scenario.objects import DUMP, workload, write
-from tests.simulation.scenario.test_origin import MONITOR, crd
+from tests.scenarios.objects import DUMP, workload, write
+from tests.scenarios.questions.dumps import deployment, write_dump
+from tests.scenarios.questions.test_omissions import HEALTHY, OPERATED
+from tests.scenarios.test_origin import MONITOR, crd
 
 pytestmark = pytest.mark.long
 

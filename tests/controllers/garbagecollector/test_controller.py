@@ -14,7 +14,7 @@ from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import ConfigMap, Event, Node
 from kube.apimachinery import serializer
 from kube.controllers.garbagecollector.controller import UnknownOwnerError
-from kube.simulation.scenario.inputs.origin import register_crd_resources
+from kube.scenarios.inputs.origin import register_crd_resources
 from tests.bench.manifests import page_crd
 from tests.controllers.garbagecollector.test_graph import meta, reference
 from tests.variants import vary

@@ -10,10 +10,10 @@ import pytest
 
 from kube import Cluster, ImageRule
 from kube.apimachinery.config_files import ConfigurationError
-from kube.cri.programs import bootstrap
 from kube.cri.programs.entry_points import get_python
 from kube.cri.programs.preflight import check_rules
 from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
+from kube.sdk.programs import bootstrap
 
 
 @pytest.mark.parametrize(
@@ -135,13 +135,13 @@ def test_a_rule_that_can_run_passes_the_check(tmp_path):
 
 @pytest.mark.parametrize(
     ("tag", "message"),
-    [(sys.implementation.cache_tag, "there is no module watchdog"), ("other", "install kube-actors there")],
+    [(sys.implementation.cache_tag, "there is no module container"), ("other", "install kube-actors there")],
 )
 def test_an_application_gets_neither_the_scripts_neighbours_nor_packages_of_another_python(
     monkeypatch, tag, message
 ):
     monkeypatch.setattr(sys, "path", [str(Path(bootstrap.__file__).parent)])
-    monkeypatch.setattr(sys, "argv", ["", "--check", "watchdog:app"])
+    monkeypatch.setattr(sys, "argv", ["", "--check", "container:app"])
     monkeypatch.setattr(bootstrap, "find_spec", PathFinder.find_spec)
     monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, tag)
     with pytest.raises(SystemExit, match=message):

@@ -4,8 +4,8 @@ import pytest
 
 from kube import build_crd
 from kube.api.resources import build_builtin_resource_table
+from kube.scenarios.inputs.origin import register_crd_resources
 from kube.sdk.status.changes import build_status_patch, is_status_ignored
-from kube.simulation.scenario.inputs.origin import register_crd_resources
 from tests.sdk.sites import Site, site
 
 

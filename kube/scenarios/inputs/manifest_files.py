@@ -1,0 +1,117 @@
+"""Reads a scenario's manifests, including custom resources whose CRD is in any of them."""
+
+import re
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from kube.api.resources import ResourceTable, build_builtin_resource_table
+from kube.apimachinery import config_files, serializer
+from kube.apimachinery.config_files import ConfigFileError
+from kube.apimachinery.errors import ApiError
+from kube.client import manifest
+from kube.scenarios.inputs.definition import Manifest
+from kube.scenarios.inputs.manifests import find_invalid_annotation
+from kube.scenarios.inputs.origin import register_crd_resources
+from kube.sdk import sources
+
+FieldErrorFactory = Callable[[config_files.Path, str], ConfigFileError]
+ObjectPairs = tuple[tuple[Mapping[str, Any], Any], ...]
+"""A tuple of (raw dict, typed object) pairs."""
+
+_ERROR_FIELD_PATH_PATTERN: Final = re.compile(r'unknown field "([^"]+)"| - at `\$\.((?:[^`\[]|\[[0-9]+\])+)')
+"""Extracts the field path from an unknown-field error or from a msgspec validation error."""
+
+
+def read_manifests(
+    manifests: Mapping[config_files.Path, Manifest],
+    folder: Path,
+    table: ResourceTable,
+    mistake: FieldErrorFactory,
+) -> tuple[dict[config_files.Path, ObjectPairs], list[str]]:
+    """Returns the objects, keyed by the scenario field that names their manifest. Also returns the custom
+    kinds that were skipped for lack of a CRD.
+
+    Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
+    """
+    items = {
+        place: list(iter_manifest_items(given, place, folder, mistake)) for place, given in manifests.items()
+    }
+    for place, item in (each for found in items.values() for each in found):
+        if item.tree.get("kind") == "CustomResourceDefinition":
+            register_crd_resources(table, [decode_item(item, place, table, mistake)])
+    groups = {row.group for row in (*table, *build_builtin_resource_table({"api/all": True}))}
+    undefined: list[str] = []
+    objects: dict[config_files.Path, ObjectPairs] = {}
+    for whole, found in items.items():
+        pairs = []
+        for place, item in found:
+            version, kind = item.type
+            if "." in (group := version.rpartition("/")[0]) and group not in groups:
+                undefined.append(f"{kind} of {version}")
+            else:
+                pairs.append((item.tree, decode_item(item, place, table, mistake)))
+        objects[whole] = tuple(pairs)
+    return objects, undefined
+
+
+def iter_manifest_items(
+    given: Manifest, place: config_files.Path, folder: Path, mistake: FieldErrorFactory
+) -> Iterator[tuple[config_files.Path, sources.ManifestItem]]:
+    """Yields each object of the manifest with its field path in the scenario."""
+    if isinstance(given, str):
+        written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
+    elif isinstance(given, list):
+        written = [((*place, index), tree) for index, tree in enumerate(given)]
+        if not written:
+            raise mistake(place, "it has no objects")
+    else:
+        written = [(place, given)]
+    for inner, source in written:
+        is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
+        try:
+            with warnings.catch_warnings():
+                if isinstance(source, Path) and source.is_file():
+                    # An empty file is an error here, which is raised below with its location.
+                    warnings.filterwarnings("ignore", ".* contains no objects")
+                found = list(
+                    sources.read_objects({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source)
+                )
+        except OSError as error:
+            raise mistake(inner, f"cannot read {source}: {error.strerror}") from None
+        except ApiError as error:
+            raise mistake(inner, error.message) from None
+        if not found and isinstance(source, Path):
+            raise mistake(inner, f"{source} has no objects")
+        yield from ((inner, item) for item in found)
+
+
+def decode_item(
+    item: sources.ManifestItem, place: config_files.Path, table: ResourceTable, mistake: FieldErrorFactory
+) -> Any:
+    try:
+        obj = (
+            item.decode(table)
+            if item.place
+            else manifest.decode_json_manifest(serializer.encode(item.tree), table)[0]
+        )
+    except ApiError as error:
+        raise mistake(place, error.message) from None
+    except ValueError as error:
+        raise mistake((*place, *_field_path_from_error(error)), str(error)) from None
+    if wrong := find_invalid_annotation(obj, place):
+        if item.place is None:
+            raise mistake(*wrong)
+        who = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
+        raise mistake(place, f"{item.place.name}: {who}: {wrong[0][-1]}: {wrong[1]}")
+    return obj
+
+
+def _field_path_from_error(error: BaseException | None) -> config_files.Path:
+    """Returns the field path named in the error or in one of its chained exceptions, or an empty path."""
+    while error is not None:
+        if found := _ERROR_FIELD_PATH_PATTERN.search(str(error)):
+            return config_files.parse_path(found[1] or found[2])
+        error = error.__context__
+    return ()
