@@ -31,7 +31,7 @@ GATE_TESTS = (
     "api/releases/test_gates.py",
     "apiserver/endpoints/test_ordinary_clients.py",
     "apiserver/test_gated_settings.py",
-    "conformance/test_server_gates.py",
+    "compatibility/test_server_gates.py",
 )
 
 
