@@ -15,9 +15,10 @@ import msgspec
 from msgspec import Struct, field
 
 from kube.apimachinery.serializer import ensure_decoder
+from kube.base.version import KUBERNETES_MINOR
 
 PACKAGE: Final = "kubernetes_validate"
-PREFERRED_MINOR_VERSION: Final = 37
+PREFERRED_MINOR_VERSION: Final = int(KUBERNETES_MINOR)
 """The Kubernetes minor version whose descriptions are preferred. If the package lacks it, the closest older
 version is used, or failing that the closest newer one.
 """

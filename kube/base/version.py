@@ -4,11 +4,10 @@ import platform
 
 VERSION = "0.8.0"
 
-KUBERNETES_MAJOR = "1"
-KUBERNETES_MINOR = "37"
-KUBERNETES_GIT_VERSION = "v1.37.0"
 KUBERNETES_VERSIONS = ("1.33", "1.34", "1.35", "1.36", "1.37")
 """The versions that the API server can emulate, oldest first."""
+KUBERNETES_MAJOR, KUBERNETES_MINOR = KUBERNETES_VERSIONS[-1].split(".")
+KUBERNETES_GIT_VERSION = f"v{KUBERNETES_VERSIONS[-1]}.0"
 
 _GO_NAMES = {
     "x86_64": "amd64",

@@ -162,7 +162,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """The seconds to wait before emptying a deleted namespace. The default is 5, or 0 without ``listen``."""
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
-    or else 1.37.
+    or else the newest.
     """
     feature_gates: Mapping[str, bool] = field(default_factory=dict)
     """The API server's feature gates that differ from their defaults: ``{"WatchList": False}``."""

@@ -1,4 +1,4 @@
-"""The built-in resources of Kubernetes 1.37, and their group versions with priorities.
+"""The built-in resources of the newest Kubernetes version, and their group versions with priorities.
 
 Names, short names, categories, verbs and group order follow upstream's ``api/discovery`` documents. Key
 prefixes follow its default storage factory, and field labels its field label conversions.

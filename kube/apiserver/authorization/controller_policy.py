@@ -1,6 +1,6 @@
 """The rules of the roles `system:controller:NAME`, each of which is bound to a controller's service account.
 
-The rules match upstream's controller policy in 1.37 with default feature gates, plus rules for this project's
+The rules match upstream's controller policy in the newest version with default feature gates, plus rules for this project's
 additional controllers. The format is the same as in `policy`.
 """
 

@@ -1,6 +1,6 @@
 """The rules of the default ClusterRoles. The `default_roles` module builds the API objects from them.
 
-The rules match upstream's bootstrap policy in 1.37 with default feature gates. The page "Using RBAC
+The rules match upstream's bootstrap policy in the newest version with default feature gates. The page "Using RBAC
 Authorization" lists the user-facing roles. Controller roles are in `controller_policy`. Bindings and
 namespaced roles are in `binding_policy`.
 

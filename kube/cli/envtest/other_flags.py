@@ -1,4 +1,4 @@
-"""The flags of kube-apiserver 1.33 to 1.37 that this API server does not implement.
+"""The flags of kube-apiserver, in all emulated versions, that this API server does not implement.
 
 Each flag has one supported value, such as ``--storage-backend=etcd3``. Any other value causes a warning or an
 error.
