@@ -24,7 +24,6 @@ GROUPS = {
     "apidiscovery": "apidiscovery.k8s.io",
     "apiextensions": "apiextensions.k8s.io",
     "apiregistration": "apiregistration.k8s.io",
-    "apiserverinternal": "internal.apiserver.k8s.io",
     "apps": "apps",
     "authentication": "authentication.k8s.io",
     "authorization": "authorization.k8s.io",
@@ -38,7 +37,6 @@ GROUPS = {
     "events": "events.k8s.io",
     "external_metrics": "external.metrics.k8s.io",
     "flowcontrol": "flowcontrol.apiserver.k8s.io",
-    "lifecycle": "lifecycle.k8s.io",
     "meta": "meta.k8s.io",
     "metrics": "metrics.k8s.io",
     "networking": "networking.k8s.io",
@@ -85,14 +83,7 @@ _QUALIFIER = {
     "authenticationv1": "authentication/v1",
     "schedulingv1alpha3": "scheduling/v1alpha3",
 }
-_V1 = {
-    "apidiscovery/v2": "meta/v1",
-    "authentication/v1alpha1": "authentication/v1",
-    "admissionregistration/v1alpha1": "admissionregistration/v1",
-    "admissionregistration/v1beta1": "admissionregistration/v1",
-    "coordination/v1alpha2": "coordination/v1",
-    "coordination/v1beta1": "coordination/v1",
-}
+_V1 = {"apidiscovery/v2": "meta/v1"}
 """What the Go import name ``v1`` refers to in each upstream package. The default is core/v1."""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",

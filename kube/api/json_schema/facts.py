@@ -50,7 +50,6 @@ ALSO_REQUIRED: Final = {
     "autoscaling/v2.ResourceMetricStatus": "current",
     "autoscaling/v2.ContainerResourceMetricStatus": "current",
     "autoscaling/v2.ExternalMetricStatus": "metric current",
-    "batch/v1.PodFailurePolicyOnPodConditionsPattern": "type",
     "batch/v1.JobSpec": "template",
     "batch/v1.CronJob": "spec",
     "batch/v1.CronJobSpec": "jobTemplate",

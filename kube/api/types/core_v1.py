@@ -1758,7 +1758,7 @@ class NodeFeatures(ApiStruct, frozen=True, kw_only=True, rename={"supplemental_g
     supplemental_groups_policy: bool | None = None
 
 
-class NodeSystemInfo(ApiStruct, frozen=True, kw_only=True, rename={"machine_id": "machineID", "system_uuid": "systemUUID", "boot_id": "bootID", "kernel_version": "kernelVersion", "os_image": "osImage", "container_runtime_version": "containerRuntimeVersion", "kubelet_version": "kubeletVersion", "kube_proxy_version": "kubeProxyVersion", "operating_system": "operatingSystem"}):
+class NodeSystemInfo(ApiStruct, frozen=True, kw_only=True, rename={"machine_id": "machineID", "system_uuid": "systemUUID", "boot_id": "bootID", "kernel_version": "kernelVersion", "os_image": "osImage", "container_runtime_version": "containerRuntimeVersion", "kubelet_version": "kubeletVersion", "kube_proxy_version": "kubeProxyVersion", "operating_system": "operatingSystem", "running_in_user_namespace": "runningInUserNamespace"}):
     machine_id: str = always("")
     system_uuid: str = always("")
     boot_id: str = always("")
@@ -1770,6 +1770,7 @@ class NodeSystemInfo(ApiStruct, frozen=True, kw_only=True, rename={"machine_id":
     operating_system: str = always("")
     architecture: str = always("")
     swap: NodeSwapStatus | None = None
+    running_in_user_namespace: bool | None = None
 
 
 class NodeSwapStatus(ApiStruct, frozen=True, kw_only=True):

@@ -11,6 +11,11 @@ from kube.apimachinery.meta import v1 as meta_v1
 from kube.api.types import core_v1 as core_v1
 
 
+class MetricIdentifier(ApiStruct, frozen=True, kw_only=True):
+    name: str = always("")
+    selector: meta_v1.LabelSelector | None = always(None)
+
+
 class MetricValueList(ApiStruct, frozen=True, kw_only=True, rename={"api_version": "apiVersion"}):
     kind: str = always("MetricValueList")
     api_version: str = always("custom.metrics.k8s.io/v1beta2")
@@ -19,11 +24,6 @@ class MetricValueList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
 
     if TYPE_CHECKING:
         def __init__(self, *, kind: str = ..., api_version: str = ..., metadata: meta_v1.ListMeta = ..., items: tuple[MetricValue, ...] | list[MetricValue] = ...) -> None: ...
-
-
-class MetricIdentifier(ApiStruct, frozen=True, kw_only=True):
-    name: str = always("")
-    selector: meta_v1.LabelSelector | None = None
 
 
 class MetricValue(ApiStruct, frozen=True, kw_only=True, rename={"described_object": "describedObject", "window_seconds": "windowSeconds", "api_version": "apiVersion"}):
@@ -37,6 +37,13 @@ class MetricValue(ApiStruct, frozen=True, kw_only=True, rename={"described_objec
 
     if TYPE_CHECKING:
         def __init__(self, *, kind: str = ..., api_version: str = ..., described_object: core_v1.ObjectReference = ..., metric: MetricIdentifier = ..., timestamp: str | None = ..., window_seconds: Int64 | None = ..., value: str = ...) -> None: ...
+
+
+class MetricListOptions(ApiStruct, frozen=True, kw_only=True, rename={"label_selector": "labelSelector", "metric_label_selector": "metricLabelSelector", "api_version": "apiVersion"}):
+    kind: str = always("MetricListOptions")
+    api_version: str = always("custom.metrics.k8s.io/v1beta2")
+    label_selector: str = ""
+    metric_label_selector: str = ""
 
 
 install_attribute_hints(globals().values())

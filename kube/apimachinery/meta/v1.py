@@ -11,38 +11,6 @@ from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW, NULL_RAW, ApiStruct
 from kube.apimachinery.time import Time
 
 
-class GroupResource(ApiStruct, frozen=True, kw_only=True):
-    group: str = always("")
-    resource: str = always("")
-
-
-class GroupVersionResource(ApiStruct, frozen=True, kw_only=True):
-    group: str = always("")
-    version: str = always("")
-    resource: str = always("")
-
-
-class GroupKind(ApiStruct, frozen=True, kw_only=True):
-    group: str = always("")
-    kind: str = always("")
-
-
-class GroupVersionKind(ApiStruct, frozen=True, kw_only=True):
-    group: str = always("")
-    version: str = always("")
-    kind: str = always("")
-
-
-class GroupVersion(ApiStruct, frozen=True, kw_only=True):
-    group: str = always("")
-    version: str = always("")
-
-
-class Timestamp(ApiStruct, frozen=True, kw_only=True):
-    seconds: Int64 = always(0)
-    nanos: Int32 = always(0)
-
-
 class ListMeta(ApiStruct, frozen=True, kw_only=True, rename={"self_link": "selfLink", "resource_version": "resourceVersion", "continue_": "continue", "remaining_item_count": "remainingItemCount", "shard_info": "shardInfo"}):
     self_link: str = ""
     resource_version: str = ""
@@ -404,6 +372,38 @@ class Condition(ApiStruct, frozen=True, kw_only=True, rename={"observed_generati
 
     if TYPE_CHECKING:
         def __init__(self, *, type: str = ..., status: str = ..., observed_generation: Int64 = ..., last_transition_time: str | None = ..., reason: str = ..., message: str = ...) -> None: ...
+
+
+class GroupResource(ApiStruct, frozen=True, kw_only=True):
+    group: str = always("")
+    resource: str = always("")
+
+
+class GroupVersionResource(ApiStruct, frozen=True, kw_only=True):
+    group: str = always("")
+    version: str = always("")
+    resource: str = always("")
+
+
+class GroupKind(ApiStruct, frozen=True, kw_only=True):
+    group: str = always("")
+    kind: str = always("")
+
+
+class GroupVersionKind(ApiStruct, frozen=True, kw_only=True):
+    group: str = always("")
+    version: str = always("")
+    kind: str = always("")
+
+
+class GroupVersion(ApiStruct, frozen=True, kw_only=True):
+    group: str = always("")
+    version: str = always("")
+
+
+class Timestamp(ApiStruct, frozen=True, kw_only=True):
+    seconds: Int64 = always(0)
+    nanos: Int32 = always(0)
 
 
 class WatchEvent(ApiStruct, frozen=True, kw_only=True):

@@ -11,15 +11,10 @@ from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.json_schema.builder import INT_OR_STRING, QUANTITY, RAW_EXTENSION, SchemaBuilder
 from kube.api.json_schema.names import definition_name
 from kube.api.resources import build_builtin_resource_table
+from kube.base.version import KUBERNETES_GIT_VERSION
 from scripts.generate_api_types import GENERATED
 
 NO_TEXTS = OpenAPITypeDescriptions("", {})
-
-
-NOT_IN_FIELD_TABLE = {
-    "io.k8s.api.core.v1.NodeSystemInfo": {"runningInUserNamespace"},
-}
-"""Fields of the release that the field table, made from a beta of it, does not have."""
 
 
 def upstream() -> dict[str, Any]:
@@ -28,8 +23,8 @@ def upstream() -> dict[str, Any]:
         pytest.skip("needs the extra 'explain'")
     root = texts.Path(next(iter(spec.submodule_search_locations))) / "kubernetes-json-schema"
     folder = texts.load_descriptions().source
-    if folder != "v1.37.0-local":
-        pytest.skip(f"needs upstream's definitions of 1.37, found {folder}")
+    if folder != f"{KUBERNETES_GIT_VERSION}-local":
+        pytest.skip(f"needs upstream's definitions of {KUBERNETES_GIT_VERSION}, found {folder}")
     found: dict[str, Any] = msgspec.json.decode((root / folder / "_definitions.json").read_bytes())["$defs"]
     return found
 
@@ -76,10 +71,6 @@ def built(*, v3: bool, described: bool = False) -> dict[str, Any]:
 def test_v2_definitions_equal_upstreams() -> None:
     theirs = upstream()
     ours = built(v3=False)
-    for name, fields in NOT_IN_FIELD_TABLE.items():
-        for field in fields:
-            assert field not in ours[name]["properties"]
-            del theirs[name]["properties"][field]
     shared = sorted(set(ours) & set(theirs))
     assert len(shared) > 650
     different = {

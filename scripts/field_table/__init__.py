@@ -1,0 +1,1 @@
+"""Writes the table of API fields from checkouts of Kubernetes."""
