@@ -39,7 +39,8 @@ def read_package(directory: Path, imported: Path) -> dict[str, Declaration]:
     source = _read_source(directory)
     declarations = _parse_types(source)
     constants = _CONSTANT.findall(source)
-    values = {name: text for name, _, _, text, _ in (*_CONSTANT.findall(_read_source(imported)), *constants)}
+    visible = (*_CONSTANT.findall(_read_source(imported)), *constants)
+    values = {name: text for name, _, _, text, reference in visible if not reference}
     for _, declared_type, converted_type, text, reference in constants:
         declaration = declarations.get(declared_type or converted_type)
         if declaration and "enum" in declaration.markers:
