@@ -1,23 +1,18 @@
 """A real kube-apiserver and a cluster of the same version get the same requests, for every kind that they serve."""
 
 import re
-import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import closing
 from typing import Any
 
 import pytest
 import yaml
 
-from kube.api.releases.features import FEATURE_SPECS
-from kube.testing.thread import cluster_in_thread
+from tests.compatibility import inventory
+from tests.compatibility.inventory import Servers, discover_resources
 from tests.compatibility.rest import MERGE_PATCH, SECONDS, STRATEGIC_PATCH, TABLE, Rest
-from tests.real_apiserver import find_apiserver, real_apiserver
 
 pytestmark = pytest.mark.long
-
-Servers = tuple[Rest, Rest]
 
 _POD = "containers: [{name: a, image: a}]"
 _TEMPLATE = f"template: {{metadata: {{labels: {{a: b}}}}, spec: {{{_POD}}}}}"
@@ -95,31 +90,8 @@ properties:
 
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
-    folder = tmp_path_factory.mktemp("versions")
-    with (
-        real_apiserver(folder, "--disable-admission-plugins=ServiceAccount") as real,
-        closing(Rest(real.kubeconfig)) as theirs,
-        cluster_in_thread(
-            folder / "ours",
-            kubernetes_version=theirs.get("/version")["gitVersion"],
-            nodes=0,
-            controllers=(),
-            scheduler=False,
-            disable_admission_plugins=("ServiceAccount",),
-        ),
-        closing(Rest(folder / "ours")) as ours,
-    ):
-        yield ours, theirs
-
-
-def _resources(server: Rest) -> dict[str, Any]:
-    groups = [
-        each
-        for each in server.get("/apis")["groups"]
-        if each["name"] not in ("metrics.k8s.io", "example.com")
-    ]
-    paths = ["/api/v1", *(f"/apis/{each['groupVersion']}" for group in groups for each in group["versions"])]
-    return {path: sorted(server.get(path)["resources"], key=lambda each: each["name"]) for path in paths}
+    with inventory.run_servers(tmp_path_factory.mktemp("versions")) as running:
+        yield running
 
 
 def _comparable(tree: Any) -> Any:
@@ -150,34 +122,34 @@ def test_version_and_discovery(servers: Servers) -> None:
     ours, theirs = (server.get("/version") for server in servers)
     for name in ("minor", "emulationMinor", "minCompatibilityMinor"):
         assert ours[name] == theirs[name]
-    # The hash of the storage version is left out, because Kubernetes stores a new kind as beta for one more release.
-    ours, theirs = (
-        {
-            path: [each | {"storageVersionHash": ""} for each in found]
-            for path, found in _resources(server).items()
-        }
-        for server in servers
-    )
-    assert ours == theirs
+    assert inventory.compare(servers, inventory.list_resources) == []
 
 
 def test_openapi_has_the_same_types_and_fields(servers: Servers) -> None:
-    ours, theirs = (
-        {
-            f"{name}.{field}"
-            for name, schema in server.get("/openapi/v2")["definitions"].items()
-            for field in schema.get("properties", ())
-            if name.startswith("io.k8s.")
-            and not re.search("metrics|WatchEvent", name)  # no /watch/ paths are published here
-        }
-        for server in servers
-    )
-    assert ours == theirs
+    assert inventory.compare(servers, inventory.list_fields) == []
+
+
+def test_the_default_flow_schemas_and_priority_levels_are_the_same(servers: Servers) -> None:
+    assert inventory.compare(servers, inventory.list_flow_control) == []
+
+
+def test_the_inventory_names_a_permission_that_only_one_server_has(servers: Servers) -> None:
+    before = inventory.compare(servers, inventory.list_permissions)
+    for server, verb in zip(servers, ("get", "post"), strict=True):
+        metadata = {"name": "extra", "annotations": {"rbac.authorization.kubernetes.io/autoupdate": "true"}}
+        rules = [{"verbs": [verb, "put"], "nonResourceURLs": ["/a"]}]
+        server.create(
+            "/apis/rbac.authorization.k8s.io/v1/clusterroles", {"metadata": metadata, "rules": rules}
+        )
+    assert set(inventory.compare(servers, inventory.list_permissions)) - set(before) == {
+        "only here: clusterroles/extra get /a",
+        "only there: clusterroles/extra post /a",
+    }
 
 
 def test_every_kind_has_the_same_defaults_errors_and_warnings(servers: Servers) -> None:
     different = []
-    for root, resources in _resources(servers[1]).items():
+    for root, resources in discover_resources(servers[1]).items():
         for each in resources:
             if "/" in each["name"] or not {"create", "list"} <= set(each["verbs"]):
                 continue
@@ -194,7 +166,7 @@ def test_every_kind_has_the_same_defaults_errors_and_warnings(servers: Servers) 
 
 def test_stored_objects_answer_updates_and_patches_alike(servers: Servers) -> None:
     different = []
-    for root, resources in _resources(servers[1]).items():
+    for root, resources in discover_resources(servers[1]).items():
         names = {each["name"] for each in resources}
         for each in resources:
             if "/" in each["name"] or each["kind"] not in BODIES or "Webhook" in each["kind"]:
@@ -253,7 +225,7 @@ def test_tables_have_the_same_columns(servers: Servers) -> None:
     different = []
     paths = [
         f"{root}/{each['name']}"
-        for root, resources in _resources(servers[1]).items()
+        for root, resources in discover_resources(servers[1]).items()
         for each in resources
         if "/" not in each["name"] and "list" in each["verbs"]
     ]
@@ -271,12 +243,7 @@ def test_tables_have_the_same_columns(servers: Servers) -> None:
 
 
 def test_every_gate_in_the_servers_help_has_the_same_default(servers: Servers) -> None:
-    version = f"1.{servers[1].get('/version')['minor']}"
-    text = subprocess.run([find_apiserver(), "--help"], capture_output=True, text=True, check=True).stdout
-    theirs = dict(re.findall(r"kube:(?!AllAlpha|AllBeta)(\w+)=true\|false \(\w+ - default=(\w+)", text))
-    states = {name: spec.state_in_version(version) for name, spec in FEATURE_SPECS.items()}
-    assert len(theirs) > 100
-    assert {name: {"on": "true", "off": "false"}.get(states.get(name, "")) for name in theirs} == theirs
+    assert inventory.compare_gates(inventory.read_version(servers[1])) == []
 
 
 def test_custom_resources_have_the_same_errors(servers: Servers) -> None:
