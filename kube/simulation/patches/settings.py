@@ -40,6 +40,14 @@ _FUNCTIONS: Final = (
     ("os", "getcwd", "chdir"),
     ("calendar", "firstweekday", "setfirstweekday"),
 )
+_REGISTRIES: Final = (
+    "csv.register_dialect",
+    "logging.addLevelName",
+    "mimetypes.add_type",
+    "sqlite3.register_adapter",
+    "sqlite3.register_converter",
+)
+"""New entries in these stay, because code that initializes itself once would miss them in the next run."""
 _NEW_LOGGER: Final = {"level": 0, "disabled": False, "propagate": True, "handlers": [], "filters": []}
 _UVICORN_LEVEL: Final = (5, "TRACE")
 """The server of every ASGI and WSGI application adds this."""
@@ -158,6 +166,10 @@ class ProcessSettings:
     def restore(self) -> None:
         added_handlers = set(_list_handlers(self._read())).difference(_list_handlers(self._saved))
         for logger, name, old, new in self._list_changes(self._saved):
+            if name in _REGISTRIES and dict(new).keys() - dict(old):
+                self._settings[name].write([*new, *old])
+                self.note_change(name, is_restored=False)
+                continue
             if logger is None:
                 self._settings[name].write(old)
             elif name == "level":

@@ -14,6 +14,8 @@ import sys
 import urllib.request
 import warnings
 from contextlib import closing
+from datetime import date
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -48,10 +50,10 @@ SETTINGS = {
     "csv.field_size_limit": (lambda: csv.field_size_limit(7), csv.field_size_limit),
     "warnings.filters": (lambda: warnings.filterwarnings("ignore", "old"), lambda: list(warnings.filters)),
     "mimetypes.add_type": (
-        lambda: mimetypes.add_type("a/b", ".shop"),
-        lambda: mimetypes.guess_type("a.shop"),
+        lambda: mimetypes.add_type("a/b", ".html"),
+        lambda: mimetypes.guess_type("a.html"),
     ),
-    "sqlite3.register_adapter": (lambda: sqlite3.register_adapter(set, str), sqlite3.adapters.copy),
+    "sqlite3.register_adapter": (lambda: sqlite3.register_adapter(date, str), sqlite3.adapters.copy),
     "install_opener": (lambda: urllib.request.install_opener(object()), lambda: urllib.request._opener),
     "logging": (logging.disable, lambda: logging.root.isEnabledFor(logging.ERROR)),
 }
@@ -64,6 +66,19 @@ def test_a_setting_is_restored_and_named(name):
     (note,) = run_in_containers(change, change)
     assert f"({name})" in note
     assert read() == before
+
+
+def test_what_is_registered_once_serves_later_runs_and_is_named(request):
+    @cache
+    def initialize():
+        csv.register_dialect("shop", delimiter=";")
+        csv.register_dialect("excel", delimiter=";")
+
+    request.addfinalizer(lambda: csv.unregister_dialect("shop"))
+    (note,) = run_in_containers(initialize)
+    assert "for later tests" in note
+    assert run_in_containers(initialize, lambda: csv.get_dialect("shop")) == []
+    assert csv.get_dialect("excel").delimiter == ","
 
 
 def test_the_hosts_loggers_and_log_file_work_after_a_containers_dict_config(caplog, tmp_path, monkeypatch):
