@@ -32,3 +32,20 @@ async def test_the_token_has_the_rights_of_its_role(tmp_path, capsys, monkeypatc
             for resource, status in {"pods": 200, "secrets": 403}.items():
                 async with http.get(f"/api/v1/{resource}", ssl=trust) as answer:
                     assert answer.status == status
+
+
+@pytest.mark.long
+async def test_a_store_without_a_quorum_is_named(tmp_path, monkeypatch):
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(command, "run", lambda call: asyncio.run_coroutine_threadsafe(call, loop).result())
+    monkeypatch.setattr("kube.cli.token.calls.READ_SECONDS", 0.2)
+    async with Cluster(
+        nodes=0, replicas=3, scheduler=False, controllers=(), listen=("127.0.0.1", 0)
+    ) as cluster:
+        write_kubeconfig(tmp_path / "config", cluster.kubeconfig())
+        for member in (1, 2):
+            await cluster.store.stop_member(member)
+        arguments = ["--kubeconfig", str(tmp_path / "config")]
+        with pytest.raises(click.ClickException, match="no quorum"):
+            await asyncio.to_thread(command.env.main, arguments, standalone_mode=False)
+        await cluster.store.start_member(1)

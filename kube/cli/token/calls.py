@@ -27,6 +27,7 @@ from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
+READ_SECONDS: Final = 20.0
 ACCESS_TOKEN_TTL_SECONDS: Final = 24 * 3600
 COLUMNS: Final = ("token", "ttl", "expires", "description")
 
@@ -75,8 +76,14 @@ async def create_access_token(
     """
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
-    # check that the role exists, because binding a missing role would succeed
-    await client.get(ClusterRole, role)
+    try:
+        async with asyncio.timeout(READ_SECONDS):
+            await client.get(ClusterRole, role)  # binding a missing role would succeed
+    except TimeoutError:
+        raise CommandError(
+            "the cluster does not respond, and can't create a token if its store has no quorum. "
+            "`kubectl get componentstatuses` shows the store's members"
+        ) from None
     name = f"kube-env-{role.replace(':', '.')}"
     await _ensure_object_exists(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
     binding = ClusterRoleBinding(

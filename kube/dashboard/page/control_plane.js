@@ -218,7 +218,8 @@ export function followControlPlane(section, signal) {
       section.classList.remove("stale");
     } catch ({ message }) {
       section.classList.add("stale");
-      update("#findings", drawFindings([{ health: "failing", text: `The cluster does not respond: ${message}` }]));
+      const text = `The cluster does not respond: ${message}. If it has restarted, open its new link.`;
+      update("#findings", drawFindings([{ health: "failing", text }]));
     }
   }
   section.classList.add("stale");
