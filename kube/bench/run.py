@@ -200,7 +200,7 @@ def _describe_nodes(report: Report, endpoint: Endpoint) -> bool:
     parts = [f"{len(nodes) - simulated:,} real"] if len(nodes) > simulated else []
     if simulated:
         parts.append(
-            f"{simulated:,} simulated. They run no containers, so pod times are not those of your application"
+            f"{simulated:,} simulated. They run no containers, so pod times include your application only if it runs as a program"
         )
     report.result.facts["Nodes"] = " and ".join(parts) or "none at the start"
     return simulated == len(nodes)
