@@ -142,3 +142,9 @@ def test_other_workers_get_a_remedy(command, variables, ending):
 @pytest.mark.parametrize("command", ["", "gunicorn --threads 10", "uvicorn --workers 1", "nc -w 5"])
 def test_a_command_that_gets_its_workers_is_not_named(command):
     assert not describe_other_workers(command.split(), [], {})
+
+
+def test_the_remedy_for_threads_in_a_pods_arguments_is_not_repeated():
+    args = ["-w4", "--threads=2"]
+    assert describe_other_workers(["gunicorn"], args, {}).endswith("WSGI_THREADS=8.")
+    assert "THREADS" not in describe_other_workers(["gunicorn"], args, {"WSGI_THREADS": "8"})

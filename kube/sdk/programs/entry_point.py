@@ -85,9 +85,11 @@ async def _serve_application(app: object, pod: PodProgram) -> int:
     default = variables.get("PORT") or variables.get(DEFAULT_PORT_VARIABLE) or DEFAULT_PORT
     parser.add_argument("--port", type=int, default=default)
     parser.add_argument("--host", default="0.0.0.0")
-    parser.add_argument("--threads", type=int, default=variables.get("WSGI_THREADS", "10"))
+    parser.add_argument("--threads", type=int, default=10)
+    # The variable wins, because the pod's argument may be meant for each of a real server's workers.
+    overrides = [f"--threads={threads}"] if (threads := variables.get("WSGI_THREADS")) else []
     try:
-        options, ignored = parser.parse_known_args(pod.args)
+        options, ignored = parser.parse_known_args([*pod.args, *overrides])
     except ArgumentError as error:
         pod.logger.critical("--threads, $WSGI_THREADS, --port and $PORT must be numbers: %s", error.message)
         return 2

@@ -19,7 +19,7 @@ def describe_other_workers(command: Sequence[str], args: Sequence[str], variable
     workers = _find_option(line, flags) or variables.get("WEB_CONCURRENCY", "1")
     if server in _DEFAULT_THREADS and _find_option(line, "--worker-class|-k") in ("", "sync", "gthread"):
         threads = _find_option(line, "--threads") or _DEFAULT_THREADS[server]
-        actual = _find_option(" ".join(args), "--threads") or variables.get("WSGI_THREADS", "10")
+        actual = variables.get("WSGI_THREADS") or _find_option(" ".join(args), "--threads") or "10"
         has_file = _find_option(line.partition(server)[2], "--config|-c|--ini")
         if has_file or not (workers + threads).isdecimal():
             return (
@@ -27,10 +27,9 @@ def describe_other_workers(command: Sequence[str], args: Sequence[str], variable
                 "Set WSGI_THREADS to the number of requests that it serves at once."
             )
         if (wanted := str(int(workers) * int(threads))) != actual:
-            option = "--threads" if _find_option(" ".join(args), "--threads") else "WSGI_THREADS"
             return (
                 f"got one worker with {actual} threads, but the workers of its {server} command serve "
-                f"{wanted} at once. Set {option}={wanted}."
+                f"{wanted} at once. Set WSGI_THREADS={wanted}."
             )
     if workers == "1":
         return ""

@@ -5,7 +5,7 @@ import os
 import signal
 import sys
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -77,6 +77,13 @@ async def test_an_application_takes_its_address_from_the_arguments(name, host, a
     await load_entry_point(f"shop.py:{name}")(pod)
     assert served == [address]
     assert ("are ignored" in caplog.text) == ("--reload" in args)
+
+
+@pytest.mark.parametrize(("environment", "threads"), [({}, 2), ({"WSGI_THREADS": "8"}, 8)])
+async def test_the_variable_for_threads_overrides_the_argument(environment, threads):
+    pod = SimpleNamespace(host="::", args=["--threads=2"], environment=environment, serve=AsyncMock())
+    await load_entry_point("shop.py:wsgi")(pod)
+    assert pod.serve.call_args.kwargs == {"threads": threads}
 
 
 def test_in_a_real_container_a_kubeconfig_replaces_the_token(tmp_path, monkeypatch):
