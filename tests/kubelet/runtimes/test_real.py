@@ -18,7 +18,10 @@ from tests.cri.programs.workloads import build_pod
 async def test_a_node_without_programs_configures_starts_and_removes_a_container():
     manager = AsyncMock(build_container_config=lambda _pod, _container, config, *_, **__: config)
     manager.get_service_env_vars.return_value = {"DB_PORT": "1"}
-    node, volumes = Mock(runtime=AsyncMock(), images=AsyncMock()), AsyncMock(forget_pod=Mock())
+    node, volumes = (
+        Mock(runtime=AsyncMock(), images=AsyncMock()),
+        AsyncMock(forget_pod=Mock(), pop_warnings=lambda _: ()),
+    )
     helper = RealContainerRuntimeHelper(manager, volumes, None, MagicMock(), node, client=None)
     pod = msgspec.convert(build_pod(args=["$(DB_PORT)"]), Pod)
     config = ContainerConfig("main", "web", "", annotations={CONTAINER_TYPE: "container"})
