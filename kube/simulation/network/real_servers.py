@@ -172,7 +172,7 @@ class RealServers:
                 relay.expect_greeting()
         self.relays[relay] = address
         self._kernel.findings.note(
-            f"the real server at {address[0]}:{address[1]} has its own clock and data, so a seed may not replay, "
+            f"a real server on {address[0]} has its own clock and data, so a seed may not replay, "
             "and its work took no virtual time. Reset its data for each seed, and slow it with faults.delay_traffic."
         )
 
