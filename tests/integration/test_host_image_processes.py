@@ -83,7 +83,10 @@ async def test_a_process_and_its_execs_start_in_the_same_state(settings, real_no
     async with Cluster(**settings) as cluster:
         main = await start(cluster, "web", f"{script}; {IDLE}")
         other = (await cluster.client.exec("web", "sh", stdin=script)).stdout
-    assert main.split() == other.split() == ["SigBlk:", "0" * 16, "SigIgn:", "0" * 16, "default", "web"]
+    for output in (main, other):
+        _, blocked, _, ignored, *names = output.split()
+        # glibc reserves the signals 32 and 33, and its posix_spawn, which make uses, leaves them ignored.
+        assert (int(blocked, 16), int(ignored, 16) & ~(0b11 << 31), names) == (0, 0, ["default", "web"])
 
 
 async def test_kubectl_copies_files_and_directories_in_both_directions(settings, tmp_path):
