@@ -6,15 +6,17 @@ Semantics: pkg/volume/{hostpath,local}.
 
 import asyncio
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from kube.api.helpers.volume_files import get_files_location
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
-from kube.kubelet.volumes.missing_files import open_volume_directory
+from kube.kubelet.volumes.missing_files import check_host_directory, open_volume_directory
 from kube.kubelet.volumes.ownership import set_volume_ownership
 from kube.kubelet.volumes.plugins.host_path import ensure_host_path, resolve_host_path
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
@@ -43,6 +45,7 @@ async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> Moun
         context.provisioned,
         pod_name=metadata.name,
         extra_mounts=context.extra_mounts,
+        reach=context.reach,
     )
     read_only = found.read_only or (claim is not None and claim.read_only)
     if found.is_managed and not read_only:
@@ -70,6 +73,7 @@ async def resolve_pvc(
     *,
     pod_name: str,
     extra_mounts: tuple[ExtraMount, ...] = (),
+    reach: Callable[[Path], Path] = Path,
 ) -> ResolvedVolume:
     """Resolves a bound PVC to its directory or device. Raises ApiError, OSError, ValueError or RuntimeServiceError."""
     claim = await client.get(PersistentVolumeClaim, claim_name, namespace=namespace)
@@ -83,17 +87,29 @@ async def resolve_pvc(
             return ResolvedVolume(former, read_only, is_managed=True)
         directory, warning = await open_volume_directory(client, provisioned, claim, volume, pod_name)
         return ResolvedVolume(directory, read_only, warning=warning)
-    if spec.host_path is not None:
-        path, is_locked = resolve_host_path(spec.host_path.path, extra_mounts)
-        return ResolvedVolume(
-            await ensure_host_path(replace(spec.host_path, path=path), run), read_only or is_locked
-        )
-    if spec.local is None:
+    source = spec.host_path or spec.local
+    if source is None:
         raise unsupported_volume_error(spec)
-    path, is_locked = resolve_host_path(spec.local.path, extra_mounts)
-    return await _resolve_local_volume(
-        path, run, read_only=read_only or is_locked, is_device=spec.volume_mode == "Block"
-    )
+    path, is_locked = resolve_host_path(source.path, extra_mounts)
+    read_only = read_only or is_locked
+    try:
+        if spec.host_path is None:
+            found = await _resolve_local_volume(
+                path, run, read_only=read_only, is_device=spec.volume_mode == "Block"
+            )
+        else:
+            found = ResolvedVolume(await ensure_host_path(replace(spec.host_path, path=path), run), read_only)
+    except ValueError as error:
+        if not (location := get_files_location(claim)):
+            raise
+        raise ValueError(
+            f"{error}. The volume's files were in {location}. To restore them, move them to {path}. "
+            "To discard them, create an empty directory there"
+        ) from None
+    if spec.host_path is not None and not spec.host_path.type:
+        # The runtime would create the directory only after the check. It also reports a failure.
+        await run("sh", "-c", '[ -e "$1" ] || mkdir -p -m 755 "$1" || true', "sh", path)
+    return found._replace(warning=await check_host_directory(client, claim, found.path, reach(found.path)))
 
 
 async def _resolve_local_volume(path: str, run: Run, *, read_only: bool, is_device: bool) -> ResolvedVolume:
