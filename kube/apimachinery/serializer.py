@@ -181,7 +181,7 @@ def decode_json_tree(
             return DecodeResult(tree)
         return DecodeResult(tree, exact_decoder.find_duplicate_fields(data))
     except JsonSyntaxError as error:
-        raise DecodeError(str(error)) from None
+        raise DecodeError(str(error)) from error
 
 
 class TypeMeta(msgspec.Struct, frozen=True, rename={"api_version": "apiVersion"}):

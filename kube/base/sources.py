@@ -25,7 +25,9 @@ def import_source(place: str) -> ModuleType:
     except (Exception, SystemExit) as error:
         frames = [each for each in traceback.extract_tb(error.__traceback__) if each.name == "<module>"]
         where = f"{frames[-1].filename}, line {frames[-1].lineno}: " if frames else ""
-        hint = ". Pass a file of a package by its module name" if "relative import" in str(error) else ""
+        # A failed relative import is the only one for which Python names no module.
+        is_in_package = is_file and isinstance(error, ImportError) and error.name is None
+        hint = ". Pass a file of a package by its module name" if is_in_package else ""
         raise SourceError(f"can't import {place}: {where}{type(error).__name__}: {error}{hint}") from error
 
 

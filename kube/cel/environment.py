@@ -7,7 +7,14 @@ from typing import Any, Final
 from kube.base.concurrency.cost import TooSlowForLoopError, charge_loop_work_budget, remaining_work_budget
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
-from kube.cel.errors import CompileError, CompileIssue, CostExceeded, EvaluationError, build_compile_error
+from kube.cel.errors import (
+    CompileIssue,
+    ConstantFoldingError,
+    CostExceeded,
+    EvaluationError,
+    NoSuchOverloadError,
+    build_compile_error,
+)
 from kube.cel.functions import Overload
 from kube.cel.interpreter.planner import EvaluationPlanner
 from kube.cel.interpreter.steps import (
@@ -94,7 +101,7 @@ class Program:
         except (AttributeError, TypeError):
             # Report a Python type error as a CEL error. It can occur despite type checking, because the
             # literal `[]` matches any list type.
-            raise EvaluationError("no such overload") from None
+            raise NoSuchOverloadError from None
         except RecursionError:
             raise EvaluationError("expression recursion limit exceeded") from None
         except EvaluationError as error:
@@ -149,6 +156,5 @@ class Environment:
         except RecursionError:
             raise build_compile_error(source, [CompileIssue(-1, "max recursion depth exceeded")]) from None
         except EvaluationError as error:
-            # Constant folding failed, as in `int('x')`.
-            raise CompileError(str(error)) from None
+            raise ConstantFoldingError(str(error)) from None
         return Program(tree, step, list(self.variables), planner.size)

@@ -10,6 +10,10 @@ class CompileError(Exception):
     """The expression has a syntax or type error. The message shows each issue with its source line."""
 
 
+class ConstantFoldingError(CompileError):
+    """The expression is well-typed, but a constant part of it fails, as in `int('x')`."""
+
+
 class EvaluationError(Exception):
     """Evaluation failed for this input, for example with `no such key: spec`.
 
@@ -17,6 +21,16 @@ class EvaluationError(Exception):
     """
 
     cost = 0
+
+
+class NoSuchOverloadError(EvaluationError):
+    def __init__(self, signature: str = "") -> None:
+        super().__init__(f"no such overload: {signature}" if signature else "no such overload")
+
+
+class NoSuchKeyError(EvaluationError):
+    def __init__(self, key: object) -> None:
+        super().__init__(f"no such key: {str(key).lower() if isinstance(key, bool) else key}")
 
 
 class CostExceeded(EvaluationError):  # noqa: N818 - upstream calls it a limit, not an error

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from kube.cel import arithmetic, conversions, times
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import NoSuchOverloadError
 from kube.cel.functions import Overload
 from kube.cel.types import (
     BOOL,
@@ -58,7 +58,7 @@ def _substring_search_cost(subject: str, wanted: str, _: Any) -> int:
 
 def placeholder_implementation(*_: Any) -> Any:
     """A placeholder for functions and operators that the CEL interpreter implements directly, such as `&&`."""
-    raise EvaluationError("no such overload")
+    raise NoSuchOverloadError
 
 
 def _build_comparison_overloads() -> list[Overload]:

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from kube.cel import types
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import NoSuchOverloadError
 from kube.cel.types import Kind, Type
 
 
@@ -162,7 +162,7 @@ def is_less_than(left: Any, right: Any) -> bool:
     kind = type(left)
     if (kind is type(right) and kind in _ORDERED_TYPES) or (kind in _NUMBERS and type(right) in _NUMBERS):
         return bool(left < right)
-    raise EvaluationError("no such overload")
+    raise NoSuchOverloadError
 
 
 _ORDERED_TYPES: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, Uint))

@@ -81,14 +81,14 @@ class ManifestItem(NamedTuple):
         try:
             return self.decode(resources), None
         except ApiError as error:
-            if "unknown field" not in error.message:
-                raise
             try:
-                return resource_for_kind(resources, *self.type).objects.decode(
-                    serializer.encode(self.tree)
-                ), error
+                objects = resource_for_kind(resources, *self.type).objects
+                decoded = objects.decode_strict(serializer.encode(self.tree), serializer.STRICT)
             except (LookupError, TypeError, serializer.DecodeError):
                 raise error from None
+            if not decoded.problems:
+                raise
+            return decoded.object, error
 
 
 def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestItem]:

@@ -195,9 +195,9 @@ class _StrictTarInfo(tarfile.TarInfo):
     def fromtarfile(cls, archive: tarfile.TarFile) -> Any:
         try:
             return super().fromtarfile(archive)
+        except tarfile.EOFHeaderError:  # type: ignore[attr-defined]  # typeshed lacks it
+            raise
         except tarfile.HeaderError as error:
-            if str(error) == "end of file header":
-                raise
             raise tarfile.ReadError(str(error)) from None
 
 

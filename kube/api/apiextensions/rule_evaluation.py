@@ -25,7 +25,7 @@ from kube.apimachinery.field import OMITTED
 from kube.apimachinery.json.text import JsonTree
 from kube.base.on_demand import cached_property
 from kube.cel.environment import Program
-from kube.cel.errors import CostExceeded, EvaluationError
+from kube.cel.errors import CostExceeded, EvaluationError, NoSuchOverloadError
 from kube.cel.schema.names import escape_property_name
 from kube.cel.types import Type
 from kube.cel.values import NONE, Optional
@@ -242,7 +242,7 @@ class _RuleEvaluator:
         if isinstance(error, CostExceeded):
             reason = "no further validation rules will be run due to call cost exceeds limit for rule"
             self._abort_validation(f"'{error}': {reason}: {subject}")
-        if str(error).startswith("no such overload"):
+        if isinstance(error, NoSuchOverloadError):
             reason = "call arguments did not match a supported operator, function or macro signature for rule"
             self._report_invalid(f"'{error}': {reason}: {subject}")
         else:

@@ -12,7 +12,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.base.on_demand import cached_property
 from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment, Program
-from kube.cel.errors import CompileError
+from kube.cel.errors import CompileError, ConstantFoldingError
 from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, STRING, Type, optional_of
@@ -80,10 +80,7 @@ class Rule:
         old = optional_of(self.declared) if self.source.optional_old_self else self.declared
         try:
             return Environment({"self": self.declared, "oldSelf": old}).compile(source, self.without)
+        except ConstantFoldingError as error:
+            raise RuleError(f"{subject or 'program '}instantiation failed: {error}") from None
         except CompileError as error:
-            step = (
-                "compilation"
-                if str(error).startswith("ERROR: ")
-                else f"{'' if subject else 'program '}instantiation"
-            )
-            raise RuleError(f"{subject}{step} failed: {error}") from None
+            raise RuleError(f"{subject}compilation failed: {error}") from None

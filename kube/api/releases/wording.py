@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.releases.features import EnabledFeatureGates
 from kube.apimachinery import names
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, get_error_source
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
@@ -97,7 +97,7 @@ def reword_error_for_version(error: ApiError, features: EnabledFeatureGates, *, 
         error.code != 422
         or details is None
         or not details.causes
-        or error.message.startswith("admission webhook")
+        or get_error_source(error) == "webhook-denial"
     ):
         return error
     said = _join_causes(details.causes)

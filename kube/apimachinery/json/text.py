@@ -22,6 +22,10 @@ class JsonSyntaxError(ValueError):
     """Raised for invalid JSON. The message matches that of Go's decoder."""
 
 
+class JsonLimitError(JsonSyntaxError):
+    """The JSON is nested too deeply, or has a number that is too large."""
+
+
 class JsonObjectPairs(list[tuple[str, Any]]):
     """A JSON object as ``parse_json_losslessly`` returns it: a list of (key, value) pairs that may contain
     duplicate keys.
@@ -41,7 +45,7 @@ def is_int64(number: int) -> bool:
 def require_float64_range(text: str) -> None:
     """Raises JsonSyntaxError if the number overflows a float64, so that Go clients could not decode it."""
     if math.isinf(float(text)):
-        raise JsonSyntaxError(f"json: cannot unmarshal number {text} into Go value of type float64")
+        raise JsonLimitError(f"json: cannot unmarshal number {text} into Go value of type float64")
 
 
 def _parse_float(text: str) -> float:
@@ -78,7 +82,7 @@ def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -
     try:
         return (_VERBATIM_NUMBER_DECODER if verbatim else _TREE_DECODER).decode(data)
     except RecursionError:
-        raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
+        raise JsonLimitError(MAX_DEPTH_EXCEEDED) from None
     except (msgspec.DecodeError, ValueError):
         exact = parse_json_losslessly(data)
     if in_range:
@@ -103,7 +107,7 @@ def parse_json_losslessly(data: bytes) -> JsonTree:
     except json.JSONDecodeError as error:
         raise JsonSyntaxError(_to_go_error_message(_reparse_with_raw_bytes(error, data))) from None
     except RecursionError:
-        raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
+        raise JsonLimitError(MAX_DEPTH_EXCEEDED) from None
     except UnicodeEncodeError:
         return _EXACT_DECODER.decode(_LONE_SURROGATE.sub(_replace_lone_surrogate, text))
 

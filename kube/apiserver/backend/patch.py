@@ -225,9 +225,7 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
             patch.data, mode, verbatim=patch.type in _SCHEMALESS_PATCH_TYPES
         )
     except serializer.DecodeError as error:
-        # Valid JSON can also fail to decode, because of a huge number or deep nesting. Keep the detailed
-        # error for those cases.
-        is_json = str(error).startswith("json: cannot unmarshal") or "exceeded max depth" in str(error)
+        is_json = isinstance(error.__cause__, jsontext.JsonLimitError)
         raise errors.bad_request(f"{prefix}{error}" if is_json else "invalid JSON patch") from None
     tree = decoded.object
     if patch.type == JSON_PATCH:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import EvaluationError, NoSuchKeyError
 from kube.cel.interpreter.steps import Frame, Run
 from kube.cel.standard import map_contains_key
 from kube.cel.values import NONE, MapWithDefaultValue, Optional, type_of
@@ -26,7 +26,7 @@ def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
         if found is not None:
             return found
         if is_object and type(value) is dict:
-            raise EvaluationError(f"no such key: {key}")
+            raise NoSuchKeyError(key)
         return _refund_cost_if_empty_optional(frame, get_item(value, key))
 
     return select_field
@@ -103,7 +103,7 @@ def get_item(value: Any, key: Any) -> Any:
         return found
     if _is_list(value):
         raise EvaluationError(f"index out of bounds: {key}")
-    raise EvaluationError(f"no such key: {str(key).lower() if isinstance(key, bool) else key}")
+    raise NoSuchKeyError(key)
 
 
 def get_optional(value: Any, key: Any) -> Optional:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import EvaluationError, NoSuchOverloadError
 from kube.cel.interpreter.dispatch import build_dispatcher
 from kube.cel.interpreter.steps import (
     CompiledEvalStep,
@@ -116,7 +116,7 @@ def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> Compi
             frame[0] -= 0 if known else 1
             raise
         if type(text) is not str or type(source) is not str:
-            raise EvaluationError("no such overload")
+            raise NoSuchOverloadError
         charge_cost(frame, regex_match_cost(text, source) if member else 1)
         expression = known or compile_pattern(source)
         charge_work_budget(frame, expression.size * (len(text) if known else 100 + len(text)))

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import NoSuchOverloadError
 from kube.cel.functions import Overload
 from kube.cel.types import Kind, Type
 from kube.cel.values import type_of
@@ -61,9 +61,9 @@ def _choose_overload(name: str, overloads: Sequence[Overload], values: Sequence[
         name in _FIRST_OPERAND_KINDS
         and types[0].kind in (*_FIRST_OPERAND_KINDS[name], *_STRING_AND_TIME_KINDS)
     ):
-        raise EvaluationError("no such overload")
+        raise NoSuchOverloadError
     signature = "" if name in _FIRST_OPERAND_KINDS else f"({', '.join(found.name for found in types)})"
-    raise EvaluationError(f"no such overload: {name}{signature}")
+    raise NoSuchOverloadError(f"{name}{signature}")
 
 
 def _accepts_type(wanted: Type, found: Type) -> bool:

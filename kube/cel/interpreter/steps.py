@@ -10,7 +10,7 @@ Each closure takes a frame, which is a list of:
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from kube.cel.errors import CostExceeded, EvaluationError
+from kube.cel.errors import CostExceeded, NoSuchOverloadError
 from kube.cel.types import BOOL, Type
 
 Frame = list[Any]
@@ -79,6 +79,6 @@ def wrap_with_bool_check(run: Run, declared: Type) -> Run:
         value = run(frame)
         if value is True or value is False:
             return value
-        raise EvaluationError("no such overload")
+        raise NoSuchOverloadError
 
     return evaluate_and_require_bool

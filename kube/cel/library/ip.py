@@ -9,7 +9,7 @@ from typing import Any, ClassVar, Final
 
 from kube.apimachinery import netip
 from kube.apimachinery.gofmt import quote
-from kube.cel.errors import EvaluationError
+from kube.cel.errors import EvaluationError, NoSuchOverloadError
 from kube.cel.functions import Overload
 from kube.cel.library import costs
 from kube.cel.types import BOOL, INT, STRING, Type, opaque_type
@@ -98,7 +98,7 @@ def _contains_ip_string(cidr: Cidr, text: str) -> bool:
     try:
         return _contains_ip(cidr, _parse_ip(text))
     except EvaluationError:
-        raise EvaluationError("no such overload") from None  # the same error as upstream
+        raise NoSuchOverloadError from None  # the same error as upstream
 
 
 def _contains_cidr(cidr: Cidr, other: Cidr) -> bool:

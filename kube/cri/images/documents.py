@@ -45,6 +45,10 @@ class ImageError(Exception):
     """An image can't be used. The message matches containerd's where an equivalent exists."""
 
 
+class ImageNotFoundError(ImageError):
+    """The registry has responded with 404."""
+
+
 class Platform(msgspec.Struct, frozen=True):
     architecture: str = ""
     os: str = ""

@@ -36,8 +36,9 @@ async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
         try:
             result = await _run_command(*program, stdin=source)
         except ImageError as error:
-            cause = check_overlay_support(target.parent) if "Operation not" in str(error) else None
-            raise ImageError(f"failed to extract layer {diff_id}: {cause or error}") from None
+            problem = check_overlay_support(target.parent)
+            reason = f"{error}; {problem}" if problem else error
+            raise ImageError(f"failed to extract layer {diff_id}: {reason}") from None
     found = json.loads(result)["diff_id"]
     if found != diff_id:
         raise ImageError(

@@ -19,6 +19,7 @@ from kube.cri.images.documents import (
     MANIFEST_TYPES,
     Descriptor,
     ImageError,
+    ImageNotFoundError,
     compute_digest,
     verify_content,
 )
@@ -135,7 +136,7 @@ class Repository:
         if response.status >= 300:
             async with response:
                 raise (
-                    ImageError(missing)
+                    ImageNotFoundError(missing)
                     if response.status == 404
                     else await self._sender.error_from_response(response)
                 )

@@ -15,6 +15,7 @@ from kube.cri.images.documents import (
     Descriptor,
     ImageError,
     ImageIndex,
+    ImageNotFoundError,
     parse_image_configuration,
     parse_manifest_or_index,
     select_platform_manifest,
@@ -128,7 +129,7 @@ class ImageStore:
                 try:
                     top = await repository.resolve(parsed.digest or parsed.tag)
                 except ImageError as error:
-                    reason = f"{full}: {error}" if str(error).startswith("not found") else error
+                    reason = f"{full}: {error}" if isinstance(error, ImageNotFoundError) else error
                     raise ImageError(f'failed to resolve reference "{full}": {reason}') from None
                 async with self._digest_locks.lock(top.digest):
                     return await self._pull_resolved_image(repository, top, parsed, watcher)

@@ -7,7 +7,7 @@ from kube.api.types.resource_v1 import Device, DeviceAttribute, DeviceSelector
 from kube.api.validation.device_selectors import MAX_COST, device_selector_cel_environment
 from kube.base.cache import LruCache
 from kube.cel.environment import Program
-from kube.cel.errors import CompileError, EvaluationError
+from kube.cel.errors import CompileError, EvaluationError, NoSuchKeyError
 from kube.cel.library import quantity, semver
 from kube.cel.values import MapWithDefaultValue
 from kube.scheduler.devices.inventory import PooledDevice
@@ -52,7 +52,7 @@ class SelectorEvaluator:
                     raise SelectorError(f"{owner}: selector #{number}: CEL compile error: {error}") from None
                 except EvaluationError as error:
                     where = f"{owner}: selector #{number} on device {'/'.join(pooled.id)}"
-                    hint = _HINT if "no such key:" in str(error) else ""
+                    hint = _HINT if isinstance(error, NoSuchKeyError) else ""
                     raise SelectorError(f"{where}: CEL runtime error: {error}{hint}") from None
             if not found:
                 return False
