@@ -133,6 +133,11 @@ def test_the_default_flow_schemas_and_priority_levels_are_the_same(servers: Serv
     assert inventory.compare(servers, inventory.list_flow_control) == []
 
 
+def test_the_default_bindings_have_all_of_kubernetes_subjects(servers: Servers) -> None:
+    differences = inventory.compare(servers, inventory.list_permissions)
+    assert [each for each in differences if each.startswith("only there") and "rolebindings/" in each] == []
+
+
 def test_the_inventory_names_a_permission_that_only_one_server_has(servers: Servers) -> None:
     before = inventory.compare(servers, inventory.list_permissions)
     for server, verb in zip(servers, ("get", "post"), strict=True):

@@ -79,7 +79,11 @@ NAMESPACE_BINDINGS: Final[Mapping[tuple[str, str], tuple[str, tuple[tuple[str, s
             ),
             ("kube-system", "system::leader-locking-kube-controller-manager"): (
                 "system::leader-locking-kube-controller-manager",
-                ((_USER, identities.CONTROLLER_MANAGER), ("kube-system", "kube-controller-manager")),
+                (
+                    (_USER, identities.CONTROLLER_MANAGER),
+                    ("kube-system", "kube-controller-manager"),
+                    ("kube-system", "leader-election-controller"),
+                ),
             ),
             ("kube-system", "system::leader-locking-kube-scheduler"): (
                 "system::leader-locking-kube-scheduler",
