@@ -22,6 +22,8 @@ class _Scope(threading.local):
     """The ``PatchedLoop`` that this thread belongs to. While it is None, every patch calls the real function."""
     thread: Any = None
     """The ``SimulatedThread``, or None in the loop's own thread."""
+    settings: Any = None
+    """The ``ProcessSettings`` of a run with ``patch=False``, which has no such loop."""
 
 
 SCOPE: Final = _Scope()

@@ -4,6 +4,7 @@ import re
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import chain
 from typing import Any, Final
 
 from kube.simulation.scope import is_user_code
@@ -13,6 +14,8 @@ _VARYING_TEXT: Final = re.compile(
     r"|\b(0x)?[0-9a-f-]{8,}\b"
     r"|(?<![\d.])(?![45]\d\d(?![\d.]))\d[\d.]*"  # a number, unless it looks like the status of an HTTP error
 )
+_SETTING: Final = re.compile(r"^settings \((\S+)\) ")
+_MAX_NAMED_TESTS: Final = 3
 
 
 def identify_failure(test: str, seed: int, error: BaseException) -> str:
@@ -52,6 +55,17 @@ def show_each_failure_once(stats: dict[str, list[Any]]) -> Iterator[None]:
 
 
 def show_notes(reporter: Any) -> None:
-    reports = [report for each in reporter.stats.values() for report in each]
-    for note in sorted({each for report in reports for each in getattr(report, "kube_notes", ())}):
-        reporter.write_line(f"kube_simulation: {note}")
+    """Writes a line for each limit, with the tests that have met it. Settings with the same outcome share a line."""
+    tests: dict[str, set[str]] = {}
+    settings: dict[str, set[str]] = {}
+    for report in chain.from_iterable(reporter.stats.values()):
+        for note in getattr(report, "kube_notes", ()):
+            text = _SETTING.sub("", note)
+            tests.setdefault(text, set()).add(report.nodeid.partition("[")[0])
+            settings.setdefault(text, set()).update(_SETTING.findall(note))
+    for text in sorted(tests):
+        subject = f"settings ({', '.join(sorted(settings[text]))}) " if settings[text] else ""
+        names = ", ".join(sorted(tests[text])[:_MAX_NAMED_TESTS])
+        if len(tests[text]) > _MAX_NAMED_TESTS:
+            names += f" and {len(tests[text]) - _MAX_NAMED_TESTS} more"
+        reporter.write_line(f"kube_simulation: {subject}{text} (in {names})")

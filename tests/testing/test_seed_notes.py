@@ -4,6 +4,7 @@ import importlib
 import sys
 from collections import Counter
 from contextlib import nullcontext
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from kube import ImageRule
 from kube.simulation.network.workers import describe_other_workers
 from kube.simulation.patches import shared_libraries
+from kube.testing.seed_reports import show_notes
 from kube.testing.seeded_run import SeededRun
 from tests.simulation.network.pods import add_pod
 
@@ -148,3 +150,15 @@ def test_the_remedy_for_threads_in_a_pods_arguments_is_not_repeated():
     args = ["-w4", "--threads=2"]
     assert describe_other_workers(["gunicorn"], args, {}).endswith("WSGI_THREADS=8.")
     assert "THREADS" not in describe_other_workers(["gunicorn"], args, {"WSGI_THREADS": "8"})
+
+
+def test_the_summary_merges_settings_and_names_the_tests(run_shop):
+    notes = run_shop("import gc, socket; gc.set_threshold(999); socket.setdefaulttimeout(7)")
+    reports = [SimpleNamespace(nodeid=f"a[seed{seed}]", kube_notes=[note]) for seed, note in enumerate(notes)]
+    reports += [SimpleNamespace(nodeid=f"{name}[seed0]", kube_notes=["Pass it."]) for name in "edcba"]
+    lines = []
+    show_notes(SimpleNamespace(stats={"passed": reports}, write_line=lines.append))
+    library, settings = lines
+    assert library == "kube_simulation: Pass it. (in a, b, c and 2 more)"
+    assert settings.startswith("kube_simulation: settings (gc.set_threshold, socket.setdefaulttimeout) were")
+    assert settings.endswith("(in a)")

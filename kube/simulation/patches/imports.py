@@ -5,7 +5,9 @@ from contextlib import nullcontext
 from contextvars import ContextVar
 from typing import Any, Final
 
-from kube.simulation.patches.loop import get_loop, get_process
+from kube.simulation.patches.loop import get_process
+from kube.simulation.patches.ownership import is_infrastructure
+from kube.simulation.patches.settings import get_settings
 
 IS_SHARED_IMPORT: Final = ContextVar("kube_shared_import", default=False)
 """Whether a module is being imported that all containers and later runs will use. Only the first run does that."""
@@ -13,23 +15,27 @@ IS_SHARED_IMPORT: Final = ContextVar("kube_shared_import", default=False)
 
 def load_module(real: Any, name: str, *arguments: Any, **options: Any) -> Any:
     __tracebackhide__ = True
-    loop = get_loop()
+    settings = get_settings()
     package = name.partition(".")[0]
-    for state in loop.states.values():
-        if state.modules is not None and package in state.modules.packages:
-            state.modules.names.add(name)
-    current = loop.states.get(get_process())  # creating the state may import a module itself
-    own = current.modules if current else None
+    for modules in settings.fresh.containers.values():
+        if package in modules.packages:
+            modules.names.add(name)
+    own = settings.fresh.containers.get(get_process())
     is_shared = own is None or package not in own.packages
     # No later run repeats the settings that a library makes at import. Some code retries a missing module often.
-    is_new = name not in sys.modules and name not in loop.attempted_imports
+    is_new = name not in sys.modules and name not in settings.attempted_imports
     keeps_settings = is_new and is_shared and not IS_SHARED_IMPORT.get()
-    loop.attempted_imports.add(name)
+    keeps_patches = keeps_settings and not is_infrastructure(name)
+    settings.attempted_imports.add(name)
     token = IS_SHARED_IMPORT.set(is_shared)
     try:
-        with loop.settings.keep_changes() if keeps_settings else nullcontext():
+        with (
+            settings.keep_changes() if keeps_settings else nullcontext(),
+            settings.monkey_patches.keep_changes() if keeps_patches else nullcontext(),
+        ):
             module = real(name, *arguments, **options)
     finally:
         IS_SHARED_IMPORT.reset(token)
-    loop.after_import(name)
+    settings.after_import(name)
+    settings.monkey_patches.add_module(name)
     return module

@@ -5,15 +5,17 @@ import gc
 import inspect
 import pkgutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from types import FunctionType, ModuleType
 from typing import Any, Final
 
+from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.patches.locks import EarlierLocks
 from kube.simulation.patches.loop import PatchedLoop
 from kube.simulation.patches.references import Reference, find_references, list_foreign_holders
+from kube.simulation.patches.settings import ProcessSettings
 from kube.simulation.patches.table import CONTEXT_MANAGERS, TABLE, Row
 from kube.simulation.scope import SCOPE, is_user_code
 
@@ -25,16 +27,17 @@ class _Switch:
     that is taken during a run is harmless afterwards.
     """
 
-    __slots__ = ("__weakref__", "__wrapped__", "_path", "_replacement")
+    __slots__ = ("__weakref__", "__wrapped__", "_is_for_settings", "_path", "_replacement")
 
-    def __init__(self, path: str, real: Any, replacement: Any) -> None:
+    def __init__(self, path: str, real: Any, row: Row) -> None:
         self.__wrapped__ = real
         self._path = path
-        self._replacement = replacement
+        self._replacement = row.replacement
+        self._is_for_settings = row.is_for_settings
 
     def __call__(self, /, *arguments: Any, **options: Any) -> Any:
         __tracebackhide__ = True
-        if SCOPE.loop is None:
+        if SCOPE.loop is None and not (self._is_for_settings and SCOPE.settings):
             return self.__wrapped__(*arguments, **options)
         return self._replacement(self.__wrapped__, *arguments, **options)
 
@@ -74,7 +77,7 @@ def _wrap_method(real: Any, row: Row) -> Any:
 
     def method(*arguments: Any, **options: Any) -> Any:
         __tracebackhide__ = True
-        if SCOPE.loop is None and not row.is_unconditional:
+        if SCOPE.loop is None and not (row.is_unconditional or (row.is_for_settings and SCOPE.settings)):
             return real(*arguments, **options)
         return row.replacement(real, *arguments, **options)
 
@@ -168,7 +171,7 @@ def _apply_row(row: Row, undo: ExitStack) -> None:
             switch = _ALIASES.switches.get(path)
             if switch is None or switch.__wrapped__ is not real:
                 kind = _ClassSwitch if isinstance(real, type) else _Switch
-                switch = _ALIASES.switches[path] = kind(path, real, row.replacement)
+                switch = _ALIASES.switches[path] = kind(path, real, row)
         else:
             switch = _wrap_method(real, row)
         undo.callback(
@@ -184,21 +187,20 @@ def _is_mock(function: object) -> bool:
     return hasattr(function, "mock_calls")
 
 
-def _apply_rows(rows: list[Row], undo: ExitStack, module: str) -> None:
-    """Applies the rows of a module, and removes them from the list."""
-    for row in [row for row in rows if row.owner.partition(":")[0] == module]:
-        rows.remove(row)
+def _apply_rows(rows: dict[str, list[Row]], undo: ExitStack, module: str) -> None:
+    """Applies the rows of a module, and removes them from ``rows``."""
+    for row in rows.pop(module, ()):
         _apply_row(row, undo)
 
 
-def _restore_settings(loop: PatchedLoop) -> None:
+def _restore_after_containers(loop: VirtualTimeLoop, restore: Callable[[], None]) -> None:
     if loop.network.has_had_containers:
-        loop.settings.restore()
+        restore()
 
 
 @contextmanager
-def install_patches(any_loop: object) -> Iterator[None]:
-    """Unless the loop is a ``PatchedLoop``, only the unconditional rows apply."""
+def install_patches(any_loop: VirtualTimeLoop) -> Iterator[None]:
+    """Unless the loop is a ``PatchedLoop``, only the unconditional rows and those for settings apply."""
     loop = any_loop if isinstance(any_loop, PatchedLoop) else None
     if not _IN_USE.acquire(blocking=False):
         raise RuntimeError(
@@ -209,11 +211,14 @@ def install_patches(any_loop: object) -> Iterator[None]:
         # time-machine looks for the real functions, so it starts first.
         for manager in CONTEXT_MANAGERS if loop is not None else ():
             undo.enter_context(manager())
-        if loop is not None:
-            loop.settings.save()
-            undo.callback(_restore_settings, loop)
-        pending = [row for row in TABLE if loop is not None or row.is_unconditional]
-        for module in dict.fromkeys(row.owner.partition(":")[0] for row in pending):
+        settings = ProcessSettings(any_loop.findings) if loop is None else loop.settings
+        settings.save(is_patched=loop is not None)
+        undo.callback(_restore_after_containers, any_loop, settings.restore)
+        pending: dict[str, list[Row]] = {}
+        for row in TABLE:
+            if loop is not None or row.is_unconditional or row.is_for_settings:
+                pending.setdefault(row.owner.partition(":")[0], []).append(row)
+        for module in list(pending):
             if module in sys.modules:
                 _apply_rows(pending, undo, module)
         if loop is not None:
@@ -224,6 +229,13 @@ def install_patches(any_loop: object) -> Iterator[None]:
                     f"A {holder} keeps the real time.monotonic or time.perf_counter, and can't be changed. "
                     "Give it a function such as `lambda: time.monotonic()`, or run the application as module:name."
                 )
-            loop.after_import = partial(_apply_rows, pending, undo)
             loop.before_wait = EarlierLocks(loop).wrap_held_locks
-        yield
+        else:
+            SCOPE.settings = settings
+            undo.callback(setattr, SCOPE, "settings", None)
+        settings.after_import = partial(_apply_rows, pending, undo)
+        with settings.monkey_patches.watch():
+            try:
+                yield
+            finally:
+                _restore_after_containers(any_loop, settings.restore_functions)

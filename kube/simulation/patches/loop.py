@@ -83,13 +83,10 @@ class PatchedLoop(VirtualTimeLoop):
         self._fresh_modules = fresh_modules
         self.states: dict[Process | None, ProcessState] = {}
         self.before_wait: Callable[[], None] = lambda: None
-        self.after_import: Callable[[str], None] = lambda _: None
         self.unretrieved: dict[Any, None] = {}
         """The futures of the test's own work in executors, until something asks for their outcome."""
         self.tunnels: dict[Tunnel, None] = {}
-        self.settings = ProcessSettings(self.findings)
-        self.attempted_imports: set[str] = set()
-        self.mock_targets: list[object] = []
+        self.settings = ProcessSettings(self.findings, fresh_modules)
         self._seed = seed
         self._rng = random.Random(0)
         self._rng_time = -1.0
@@ -140,7 +137,9 @@ class PatchedLoop(VirtualTimeLoop):
                 process.record_exception(error)
 
     def isolate_modules(self, argv: Sequence[str], directory: Path) -> None:
-        self.get_state().modules = PrivateModules(argv, directory, self._fresh_modules)
+        modules = PrivateModules(argv, directory, self._fresh_modules)
+        self.get_state().modules = modules
+        self.settings.fresh.containers[get_process()] = modules
         self.activate_modules(get_process())
 
     def activate_modules(self, process: Process | None) -> None:
@@ -470,7 +469,7 @@ class PatchedLoop(VirtualTimeLoop):
         containers = [state.modules for state in self.states.values() if state.modules is not None]
         for note in (
             *describe_shared_libraries(self.network.rule_usage, containers, self._fresh_modules),
-            *describe_missed_patches(self.mock_targets, containers),
+            *describe_missed_patches(self.settings.mock_targets, containers),
         ):
             self.findings.note(note)
 

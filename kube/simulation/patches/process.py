@@ -1,19 +1,17 @@
-"""A container's environment variables, output, host name, signals, tasks, settings and exit."""
+"""A container's environment variables, output, host name, signals, tasks and exit."""
 
-import logging
 import os
 import signal
 import sys
 from collections import UserDict
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, redirect_stderr, redirect_stdout
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from functools import partial
 from typing import Any
 
 from kube.simulation.network.hosts import Process, find_process
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import create_system_context, get_loop, get_process
-from kube.simulation.patches.mocks import list_targets
 from kube.simulation.scope import SCOPE, use_real_functions
 
 
@@ -185,41 +183,6 @@ def unregister_exit_function(_: Process, __: Any, function: object) -> None:
     functions[:] = [each for each in functions if each[0] != function]
 
 
-def keep_changes_of_test(real: Any, /, *arguments: Any, **options: Any) -> None:
-    """``caplog`` and ``monkeypatch`` undo their own changes, which are no container's settings."""
-    is_of_test = get_process() is None and not IS_SHARED_IMPORT.get()
-    with get_loop().settings.keep_changes() if is_of_test else nullcontext():
-        real(*arguments, **options)
-
-
-@only_in_containers
-def close_log_handler(_: Process, real: Any, handler: logging.Handler) -> None:
-    """``dictConfig`` closes all handlers in the interpreter, including that of ``pytest --log-file``."""
-    if handler not in get_loop().settings.host_handlers:
-        real(handler)
-
-
-def observe_setter(variable: str = "", *, is_permanent: bool = False) -> Any:
-    """For a setting that can't be compared. ``variable`` is the global that keeps it, and is restored after the run."""
-
-    @only_in_containers
-    def call(_: Process, real: Any, /, *arguments: Any, **options: Any) -> Any:
-        if not IS_SHARED_IMPORT.get():
-            get_loop().settings.note_change(real.__name__, is_restored=not is_permanent)
-            if variable:
-                get_loop().cleanup.callback(real.__globals__.update, {variable: real.__globals__[variable]})
-        return real(*arguments, **options)
-
-    return call
-
-
 @only_in_containers
 def set_time_zone(*_: Any) -> None:
     get_loop().findings.check_time_zone(os.environ.get("TZ", ""))
-
-
-def observe_mock(real: Any, patcher: object, /, *arguments: Any, **options: Any) -> Any:
-    result = real(patcher, *arguments, **options)
-    if get_process() is None:
-        get_loop().mock_targets += list_targets(patcher)
-    return result

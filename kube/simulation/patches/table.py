@@ -14,8 +14,10 @@ from kube.simulation.patches import (
     outside,
     polling,
     postgres,
+    privileges,
     process,
     randomness,
+    setters,
     sockets,
     sqlite,
     threads,
@@ -29,6 +31,7 @@ class Row(NamedTuple):
     replacement: Any
     is_unconditional: bool = False
     """Whether it applies in all threads, and with ``patch=False``. Such a replacement only observes."""
+    is_for_settings: bool = False
 
 
 CONTEXT_MANAGERS: Final = (
@@ -37,7 +40,48 @@ CONTEXT_MANAGERS: Final = (
     process.copy_output_to_logs,
 )
 
+_SETTING_ROWS: Final = (
+    Row("importlib._bootstrap", "_find_and_load", imports.load_module),
+    # The settings that ProcessSettings can't handle by comparison alone
+    Row("logging:FileHandler", "close", setters.close_log_handler),
+    Row("urllib.request", "install_opener", setters.observe_setter("_opener")),
+    Row("asyncio", "set_event_loop_policy", setters.observe_setter("_event_loop_policy")),
+    Row("asyncio:BaseEventLoop", "set_exception_handler set_task_factory", setters.observe_setter()),
+    Row("sys", "addaudithook", setters.add_audit_hook),
+    Row("codecs", "register", setters.register_codec),
+    Row("codecs", "register_error", setters.observe_setter(is_permanent=True)),
+    Row("copyreg", "pickle", setters.register),
+    Row("csv", "register_dialect", setters.register),
+    Row("logging", "addLevelName", setters.register),
+    Row("mimetypes", "add_type", setters.register),
+    Row("sqlite3", "register_adapter register_converter", setters.register),
+    # What a process can't undo
+    Row("os", "setuid seteuid setreuid setresuid setgid setegid setregid setresgid", privileges.set_ids),
+    Row("os", "getuid geteuid getresuid getgid getegid getresgid", privileges.get_ids),
+    Row("os", "setgroups", privileges.set_groups),
+    Row("os", "initgroups", privileges.initialize_groups),
+    Row("os", "getgroups", privileges.get_groups),
+    Row("os", "nice", privileges.add_niceness),
+    Row("os", "setpriority", privileges.set_priority),
+    Row("os", "getpriority", privileges.get_priority),
+    Row("resource", "setrlimit", privileges.set_limit),
+    Row("resource", "getrlimit", privileges.get_limit),
+    Row("resource", "prlimit", privileges.exchange_limit),
+    # The test's own changes
+    Row("logging:Logger", "setLevel addHandler removeHandler", setters.keep_changes_of_test),
+    Row(
+        "_pytest.monkeypatch:MonkeyPatch",
+        "chdir syspath_prepend setenv delenv undo",
+        setters.keep_changes_of_test,
+    ),
+    Row("unittest.mock:_patch", "__enter__", setters.observe_mock),
+    Row("unittest.mock:_patch_dict", "_patch_dict", setters.observe_mock),
+    Row("_pytest.monkeypatch:MonkeyPatch", "setattr setitem", setters.observe_mock),
+)
+"""These protect later tests, so they also apply with ``patch=False``, in the loop's thread."""
+
 TABLE: Final = (
+    *[row._replace(is_for_settings=True) for row in _SETTING_ROWS],
     # Failures that a library would hide
     Row("_pytest.outcomes:OutcomeException", "__init__", outside.record_outcome, is_unconditional=True),
     Row("_pytest.outcomes:Exit", "__init__", outside.record_outcome, is_unconditional=True),
@@ -60,7 +104,6 @@ TABLE: Final = (
     Row("random:Random", "seed", randomness.seed_generator),
     Row("tempfile:_RandomNameSequence", "__next__", outside.call_real),  # the disk is shared with other runs
     # Processes
-    Row("importlib._bootstrap", "_find_and_load", imports.load_module),
     Row("os", "putenv unsetenv", process.do_nothing),
     Row("socket", "gethostname", process.get_hostname),
     Row("os", "uname", process.get_uname),
@@ -74,21 +117,7 @@ TABLE: Final = (
     Row("os", "_exit abort", process.exit_immediately),
     Row("atexit", "register", process.register_exit_function),
     Row("atexit", "unregister", process.unregister_exit_function),
-    # The settings that ProcessSettings can't handle by comparison alone
-    Row("logging:Logger", "setLevel addHandler removeHandler", process.keep_changes_of_test),
-    Row("_pytest.monkeypatch:MonkeyPatch", "chdir syspath_prepend undo", process.keep_changes_of_test),
-    Row("logging:FileHandler", "close", process.close_log_handler),
-    Row("urllib.request", "install_opener", process.observe_setter("_opener")),
-    Row("asyncio", "set_event_loop_policy", process.observe_setter("_event_loop_policy")),
-    Row("asyncio:BaseEventLoop", "set_exception_handler set_task_factory", process.observe_setter()),
-    Row("os", "nice setuid setgid", process.observe_setter(is_permanent=True)),
-    Row("resource", "setrlimit", process.observe_setter(is_permanent=True)),
-    Row("sys", "addaudithook", process.observe_setter(is_permanent=True)),
     Row("time", "tzset", process.set_time_zone),
-    # The test's own patches
-    Row("unittest.mock:_patch", "__enter__", process.observe_mock),
-    Row("unittest.mock:_patch_dict", "_patch_dict", process.observe_mock),
-    Row("_pytest.monkeypatch:MonkeyPatch", "setattr setitem", process.observe_mock),
     # Threads
     Row("threading", "Lock _allocate_lock _CRLock", locks.create_lock),
     Row("queue", "SimpleQueue", locks.create_simple_queue),

@@ -44,3 +44,20 @@ class Container:
         code = yield from asyncio.shield(self._task).__await__()
         assert not self._errors, self._errors[0]
         return code
+
+
+def run_in_containers(*functions, in_test=lambda: None, **settings):
+    """Returns the lines for the summary."""
+
+    async def test():
+        in_test()
+        for function in functions:
+
+            async def main(function=function):
+                function()
+
+            await Container(main)
+
+    run = SeededRun(0, is_verbose=False, **settings)
+    run.call(test, {})
+    return run.notes

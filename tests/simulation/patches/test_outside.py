@@ -14,7 +14,7 @@ from types import ModuleType, SimpleNamespace
 import pytest
 
 from kube.simulation import run
-from kube.simulation.loop import UnsupportedIOError
+from kube.simulation.loop import UnsupportedIOError, VirtualTimeLoop
 from kube.simulation.network.findings import Findings
 from kube.simulation.patches import native_sockets
 from kube.simulation.patches.install import install_patches
@@ -259,7 +259,11 @@ def test_only_the_first_native_socket_that_outlasts_the_search_gets_a_warning(
 
 
 def test_a_timeout_of_pytest_before_the_loop_runs_is_raised_as_it_is():
-    with install_patches(None), pytest.raises(pytest.fail.Exception, match="Timeout"):
+    with (
+        closing(VirtualTimeLoop()) as loop,
+        install_patches(loop),
+        pytest.raises(pytest.fail.Exception, match="Timeout"),
+    ):
         exec("fail('Timeout')", {"__name__": "pytest_timeout", "fail": pytest.fail})
 
 

@@ -1,6 +1,7 @@
 """The standard library's process-wide settings."""
 
 import asyncio
+import bdb
 import csv
 import decimal
 import gc
@@ -8,9 +9,11 @@ import importlib
 import logging.config
 import mimetypes
 import os
+import signal
 import socket
 import sqlite3
 import sys
+import threading
 import urllib.request
 import warnings
 from contextlib import closing
@@ -20,31 +23,15 @@ from pathlib import Path
 
 import pytest
 
-from kube.testing.seeded_run import SeededRun
-from tests.simulation.patches.runs import Container
-
-
-def run_in_containers(*functions, in_test=lambda: None):
-    """Returns the lines for the summary."""
-
-    async def test():
-        in_test()
-        for function in functions:
-
-            async def main(function=function):
-                function()
-
-            await Container(main)
-
-    run = SeededRun(0, is_verbose=False)
-    run.call(test, {})
-    return run.notes
-
+from tests.simulation.patches.runs import run_in_containers
 
 SETTINGS = {
     "socket.setdefaulttimeout": (lambda: socket.setdefaulttimeout(7), socket.getdefaulttimeout),
     "sys.excepthook": (lambda: setattr(sys, "excepthook", print), lambda: sys.excepthook),
     "sys.path": (lambda: sys.path.append("plugins"), lambda: list(sys.path)),
+    "sys.settrace": (lambda: sys.settrace(lambda *_: None), sys.gettrace),
+    "sys.setprofile": (lambda: sys.setprofile(lambda *_: None), sys.getprofile),
+    "threading.settrace": (lambda: threading.settrace(lambda *_: None), threading.gettrace),
     "os.chdir": (lambda: os.chdir(".."), Path.cwd),
     "gc.set_threshold": (lambda: gc.set_threshold(12345), gc.get_threshold),
     "csv.field_size_limit": (lambda: csv.field_size_limit(7), csv.field_size_limit),
@@ -60,10 +47,11 @@ SETTINGS = {
 
 
 @pytest.mark.parametrize("name", SETTINGS)
-def test_a_setting_is_restored_and_named(name):
+@pytest.mark.parametrize("patch", [True, False])
+def test_a_setting_is_restored_and_named(name, patch):
     change, read = SETTINGS[name]
     before = read()
-    (note,) = run_in_containers(change, change)
+    (note,) = run_in_containers(change, change, patch=patch)
     assert f"({name})" in note
     assert read() == before
 
@@ -107,11 +95,14 @@ def test_the_tests_own_log_level_is_not_named(caplog):
     assert run_in_containers(int, in_test=lambda: caplog.set_level(logging.INFO, "billing")) == []
 
 
-def test_what_a_shared_library_sets_at_import_stays(tmp_path, monkeypatch):
+@pytest.mark.parametrize("patch", [True, False])
+def test_what_a_shared_library_sets_at_import_stays(tmp_path, monkeypatch, patch):
     (tmp_path / "vendoring.py").write_text("import sys; sys.path.append('of library')")
     monkeypatch.syspath_prepend(tmp_path)
     before = list(sys.path)
-    run_in_containers(lambda: sys.path.append("of container"), lambda: importlib.import_module("vendoring"))
+    run_in_containers(
+        lambda: sys.path.append("of container"), lambda: importlib.import_module("vendoring"), patch=patch
+    )
     del sys.modules["vendoring"]
     assert sys.path == [*before, "of library"]
 
@@ -119,3 +110,43 @@ def test_what_a_shared_library_sets_at_import_stays(tmp_path, monkeypatch):
 def test_the_exception_handler_of_the_shared_loop_is_named():
     (note,) = run_in_containers(lambda: asyncio.get_running_loop().set_exception_handler(print))
     assert "set_exception_handler" in note
+
+
+def test_variables_and_signal_handlers_are_restored_and_named_without_patches(monkeypatch):
+    number = signal.SIGBREAK if sys.platform == "win32" else signal.SIGUSR2
+    monkeypatch.setenv("SHOP", "test")
+    notes = run_in_containers(
+        lambda: os.environ.update(SHOP="pod"),
+        lambda: signal.signal(number, print),
+        in_test=lambda: monkeypatch.setenv("OF_TEST", "1"),
+        patch=False,
+    )
+    assert [each.split()[1] for each in notes if "until" in each] == [
+        "(os.environ)",
+        f"(signal.{number.name})",
+    ]
+    assert os.environ["SHOP"] == "test"
+    assert signal.getsignal(number) is not print
+
+
+def test_a_debugger_that_starts_in_a_container_stays(request):
+    previous = threading.gettrace()
+    request.addfinalizer(lambda: threading.settrace(previous))
+    trace = bdb.Bdb().trace_dispatch
+    assert run_in_containers(lambda: threading.settrace(trace)) == []
+    assert threading.gettrace() == trace
+
+
+def test_the_audit_hook_of_shared_code_is_named_and_gets_only_the_events_of_containers(monkeypatch):
+    # A real hook would slow down all later tests.
+    hooks = []
+    monkeypatch.setattr(sys, "addaudithook", hooks.append)
+    monkeypatch.setattr(sys, "audit", lambda name, *args: [hook(name, args) for hook in hooks])
+    seen = []
+    (note,) = run_in_containers(
+        lambda: sys.addaudithook(lambda name, args: name == "till" and seen.extend(args))
+    )
+    sys.audit("till", "test")
+    run_in_containers(lambda: sys.audit("till", "container"))
+    assert "for later tests" in note
+    assert seen == ["container"]
