@@ -197,6 +197,6 @@ def find_process(task: asyncio.Task[Any]) -> Process | None:
     if sys.version_info >= (3, 12):
         context = task.get_context()
     else:
-        context = next(each for each in gc.get_referents(task) if isinstance(each, Context))
+        context = next(filter(Context.__instancecheck__, gc.get_referents(task)))
     process: Process | None = context.get(CURRENT_PROCESS)
     return process

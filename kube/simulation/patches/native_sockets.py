@@ -39,7 +39,8 @@ class NativeSockets:
             low, high = sorted((free, self._lowest_free))
             self._lowest_free = free
             for descriptor in range(low, high + 1):
-                self._inspect(descriptor)
+                if descriptor != free:
+                    self._inspect(descriptor)
 
     def _inspect(self, descriptor: int) -> None:
         ports = local, remote = get_ports(descriptor)
