@@ -56,6 +56,7 @@ nav:
   - docs/guides/autoscaling.md
   - docs/guides/notebooks.md
   - docs/guides/programs.md
+  - docs/guides/key-value-store.md
 - Use and watch it from any client:
   - docs/start/watching.md
   - docs/start/kubectl.md

@@ -1,13 +1,13 @@
-description: Many small pods, and now and then some large ones that need most of a node.
-duration: 20m
+description: Many small pods, and now and then a large one that needs most of a node.
+duration: 12m
 
 nodes:
-- count: 12
+- count: 4
   capacity: {cpu: 16, memory: 64Gi}
 
 workloads:
 - name: small
-  arrivals: {poisson: 20/min}
+  arrivals: {poisson: 7/min}
   manifest:
     metadata: {annotations: {sim.kube-actors.dev/run-time: 2m..8m}}
     spec:
@@ -16,7 +16,7 @@ workloads:
       - {name: small, image: small, resources: {requests: {cpu: 1, memory: 2Gi}}}
 
 - name: large
-  arrivals: {burst: 3, every: 4m, from: 6m}
+  arrivals: {burst: 1, every: 4m, from: 6m}
   manifest:
     metadata: {annotations: {sim.kube-actors.dev/run-time: 6m}}
     spec:

@@ -1,4 +1,4 @@
-"""Runs every snippet and every command of the README and of the pages in docs/."""
+"""Runs the Python and console blocks of the README and of docs/. test_other_blocks.py accounts for the rest."""
 
 import os
 import re
@@ -16,10 +16,6 @@ from string import Template
 
 import pytest
 
-from kube.bench.inputs.plan import Plan
-from kube.client.documents import parse_manifest_documents
-from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.scenarios.inputs.reader import read
 from tests.docs.background import Background
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
 from tests.platforms.home import home_variables
@@ -49,7 +45,7 @@ class Block:
 
 def blocks(document: Path) -> Iterator[Block]:
     text = document.read_text(encoding="utf-8")
-    for match in re.finditer(r"^```(\w+)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
+    for match in re.finditer(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         line = text.count("\n", 0, match.start()) + 2
         yield Block(document, line, match.group(1), match.group(2))
 
@@ -57,29 +53,6 @@ def blocks(document: Path) -> Iterator[Block]:
 NAMED = re.compile(r"# (\w+\.(?:py|yaml))\n")
 """The first line of a snippet that is a file of its own."""
 SNIPPETS = [block for document in DOCUMENTS for block in blocks(document) if block.language == "python"]
-
-
-def _is_simulation(text: str) -> bool:
-    return re.search("^(nodes|pods|failures|images|workloads):", text, re.MULTILINE) is not None
-
-
-YAML = [block for document in DOCUMENTS for block in blocks(document) if block.language == "yaml"]
-
-
-@pytest.mark.parametrize("block", YAML, ids=lambda block: block.name)
-def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
-    data = block.text.encode()
-    list(parse_manifest_documents(data))
-    if block.document.name in ("benchmarking.md", "tutorial.md") and "workloads:" in block.text:
-        save_files(block.document, tmp_path)
-        shutil.copy(REPOSITORY / "examples/benchmark/app.yaml", tmp_path)
-        (tmp_path / "w.yaml").write_bytes(data)
-        Plan(tmp_path / "w.yaml")
-    elif "\nduration:" in f"\n{block.text}":
-        read(data, block.name)
-    elif _is_simulation(block.text):
-        (tmp_path / "s.yaml").write_bytes(data)
-        ClusterScript.read(tmp_path / "s.yaml")
 
 
 def run(arguments: list[str], folder: Path, home: Path) -> None:
@@ -169,7 +142,7 @@ def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
     )
 
 
-REAL = ("images.md", "real-nodes.md")
+REAL = ("images.md", "reach.md", "real-nodes.md")
 """Pages about real containers, which test_real_containers runs."""
 ELSEWHERE = (*REAL, "watching.md", "high-availability.md")
 """The pages whose commands have tests of their own."""
@@ -222,6 +195,7 @@ class Terminals:
         self.environment = {
             **os.environ,
             **home_variables(home),
+            "GOGC": "off",  # kubectl starts faster without garbage collection
             "ETCDCTL_API": "3",
             "ETCDCTL_DIAL_TIMEOUT": f"{READY}s",
             "ETCDCTL_COMMAND_TIMEOUT": f"{READY}s",
@@ -240,6 +214,9 @@ class Terminals:
             printed = [said(cluster, "ready at").string]
             printed += [said(cluster, f"^{line.split()[0]}").string for line in expected[1:]]
             assert shows("".join(printed), expected), printed
+        elif command.startswith("kube up "):
+            self.cleanup.push(self._stop_detached_after_failure)
+            _run(f"{command} --port=0", expected, self.environment, self.folder)
         elif command.startswith("etcd "):
             self.cleanup.callback(etcd(command, self.home).kill)
         elif command == "kube store serve":
@@ -273,6 +250,10 @@ class Terminals:
         printed = self.python.read_until(lambda printed: "END OF BLOCK" in printed)
         assert not re.search("Traceback|SyntaxError", printed), printed
         assert shows(re.sub(r"(>>>|\.\.\.) ", "", printed), expected), printed
+
+    def _stop_detached_after_failure(self, error_type: type | None, *_: object) -> None:
+        if error_type:
+            kube(self.home, "down").communicate(timeout=READY)
 
     def _start(self, command: str) -> Background:
         return self.cleanup.enter_context(closing(Background(command, self.environment, self.folder)))
@@ -320,7 +301,7 @@ def _run(command: str, expected: list[str], environment: dict[str, str], folder:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=READY,
+            timeout=2 * READY,  # kube shake starts several clusters
             check=False,
         )
         ages = not command.startswith("kube simulate ")

@@ -7,7 +7,7 @@ import pytest
 
 from kube import Cluster, ConfigurationError
 from kube.api.types.core_v1 import Pod
-from tests.docs.test_documents import DOCUMENTS, blocks
+from tests.docs.test_documents import blocks
 from tests.e2e.harness import REPOSITORY
 
 SCHEDULER = list(blocks(REPOSITORY / "docs/guides/scheduler.md"))
@@ -20,23 +20,6 @@ kind: Pod
 metadata: {name: web, annotations: {scheduler.kube-actors.dev/explain: ""}}
 spec: {containers: [{name: web, image: web, resources: {requests: {cpu: "CPU", memory: 1Gi}}}]}
 """
-
-
-def test_all_output_outside_of_console_blocks_has_a_test() -> None:
-    """tests/tracing checks the trace, tests/actors/runtime the actors' output, tests/shake the finding, and
-    tests/testing the failed wait, the timeline and the summary. The others are diagrams.
-    """
-    pages = [each.name for each in DOCUMENTS for block in blocks(each) if block.language == "text"]
-    assert pages == [
-        "actors.md",
-        *["scheduler.md"] * 3,
-        "shake.md",
-        "testing-services.md",
-        "tracing.md",
-        "networking.md",
-        "virtual-time.md",
-        "testing-operators.md",
-    ]
 
 
 async def test_an_invalid_configuration_of_the_scheduler(tmp_path: Path) -> None:

@@ -84,7 +84,7 @@ async def test_commands(page: str, home: Path) -> None:
                     else:
                         if shows(printed := output.decode(), expected):
                             return
-                    assert LOOKS.match(command), f"{command}: {printed}"
+                    assert LOOKS.match(command) or command.startswith("curl "), f"{command}: {printed}"
         except TimeoutError:
             pytest.fail(f"{command}: {printed}")
 
