@@ -71,7 +71,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     external_ip: str = ""
     """The address at which the API server reaches the kubelet, if it is not ``node_ip``."""
     runtime: str = ""
-    """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's default."""
+    """The container runtime: a name such as ``oci``, or an empty string for the cluster's default."""
     pod_cidr: str = ""
     """The pod CIDR to set on the Node if it has none yet. If empty, the control plane allocates a CIDR."""
     capacity: Mapping[str, str] = EMPTY_MAP

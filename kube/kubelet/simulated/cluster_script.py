@@ -57,7 +57,7 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
     @classmethod
     def read(cls, path: Path | str) -> Self:
-        """Reads a script file. Raises ``kube.apimachinery.config_files.ConfigFileError`` if the file is
+        """Reads a script file. Raises ``ConfigurationError`` if the file is
         invalid, or OSError if it can't be read.
         """
         return config_files.decode_file(Path(path).read_bytes(), str(path), cls)
