@@ -4,6 +4,7 @@ A field that has its zero value is omitted, unless it is a pointer. The message 
 object.
 """
 
+from collections.abc import Iterable
 from struct import pack
 from typing import Any, Final
 
@@ -33,9 +34,14 @@ def json_to_protobuf(data: bytes) -> bytes:
     return wrap_in_envelope(*_json_to_message(data))
 
 
-def encode_list_item(raw: bytes) -> bytes:
-    """Encodes a message as an item of a list. All list types use field number 2 for their items."""
-    return b"\x12%b%b" % (encode_varint(len(raw)), raw)
+def encode_list_items(messages: Iterable[bytes]) -> list[bytes]:
+    """Returns the parts to concatenate for a list's items, without copying the messages. All list types use field
+    number 2 for their items.
+    """
+    parts: list[bytes] = []
+    for message in messages:
+        parts += b"\x12", encode_varint(len(message)), message
+    return parts
 
 
 def encode_list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]:
@@ -52,10 +58,27 @@ def encode_watch_event(type_: str, obj: bytes) -> bytes:
     """Encodes a watch frame: a four-byte length followed by the event. ``obj`` must already be wrapped in
     Kubernetes' protobuf envelope (``runtime.Unknown``).
     """
-    start, inner = _watch_event_prefix(type_), encode_varint(len(obj))
-    size = 1 + len(inner) + len(obj)
+    return _encode_event_head(type_, len(obj)) + obj
+
+
+@memoize(1024)
+def encode_watch_event_prefix_and_suffix(
+    type_: str, api_version: str, kind: str, size: int
+) -> tuple[bytes, bytes]:
+    """Returns the bytes of a watch frame that precede and follow a message of ``size`` bytes. They are cached, because
+    the objects of one workload have few different sizes.
+    """
+    envelope = _envelope_prefix(api_version, kind) + encode_varint(size)
+    return _encode_event_head(
+        type_, len(envelope) + size + len(_ENVELOPE_SUFFIX)
+    ) + envelope, _ENVELOPE_SUFFIX
+
+
+def _encode_event_head(type_: str, object_size: int) -> bytes:
+    start, inner = _watch_event_prefix(type_), encode_varint(object_size)
+    size = 1 + len(inner) + object_size
     outer = encode_varint(size)
-    return b"".join((pack(">I", len(start) + len(outer) + size), start, outer, b"\x0a", inner, obj))
+    return b"".join((pack(">I", len(start) + len(outer) + size), start, outer, b"\x0a", inner))
 
 
 @memoize(1024)

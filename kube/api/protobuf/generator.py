@@ -4,17 +4,21 @@ For example, the function for a LocalObjectReference is::
 
     def encode(obj):
         out = ""
-        if value := obj.name:
+        if obj.name:
+            value = obj.name
             if not value.isascii(): value = utf_8(value)
-            out += f"\x0a{V[len(value)]}{value}"
+            try: out = f"{out}\x0a{L[len(value)]}{value}"
+            except IndexError: out += long_field(1, value)
         return out
 
 The generated functions represent bytes as Latin-1 strings. This is faster, because one f-string can encode a
-whole field, whereas bytes would need four operations.
+whole field, whereas bytes would need four operations. ``L`` has the varints of common lengths. It is a tuple,
+because Python indexes that much faster than a cache.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from struct import pack
 from typing import Any, Final
 
@@ -28,8 +32,16 @@ LATIN_1: Final = "latin-1"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
+_COMMON_LENGTHS: Final = 2048
 _TYPES_WITH_CACHED_ENCODING: Final = ("ProjectedVolumeSource", "Toleration")
 """The types whose encodings are cached, because admission gives nearly all pods identical values."""
+_SHORT_MAP_ENTRIES: Final = {
+    "string": r"{L[k + v + 4]}\x0a{L[k]}{key}\x12{L[v]}{value}",
+    "Quantity": r"{L[k + v + 6]}\x0a{L[k]}{key}\x12{L[v + 2]}\x0a{L[v]}{value}",
+}
+"""The f-strings that encode a label or a resource in one step. ``k`` and ``v`` are the lengths of key and value."""
+_MAX_SHORT_ENTRY_LENGTH: Final = 125
+"""Up to this ``k + v``, each length inside a map entry takes one byte."""
 _WIRE_TYPES: Final = {"bool": VARINT, "int": VARINT, "int32": VARINT, "int64": VARINT, "float64": FIXED64}
 
 Encoder = Callable[[Any], str]
@@ -42,6 +54,11 @@ class _VarintCache(dict[int, str]):
         if 0 <= number < _CACHED_VARINTS:
             self[number] = text
         return text
+
+
+@cache
+def _get_length_varints() -> tuple[str, ...]:
+    return tuple(_V[length] for length in range(_COMMON_LENGTHS))
 
 
 class _ProtobufEncoderCache(dict[type[Any], Encoder]):
@@ -58,6 +75,8 @@ class _ProtobufEncoderCache(dict[type[Any], Encoder]):
         source = "\n".join(("def encode(obj):", *_indent_lines(lines)))
         scope: dict[str, Any] = {
             "V": _V,
+            "L": _get_length_varints(),
+            "long_field": _encode_length_prefixed,
             "E": self,
             "utf_8": _encode_utf8_as_latin1,
             "double": _encode_double,
@@ -83,14 +102,15 @@ def _generate_message_code(
             continue
         if field.json:
             is_optional = field.type.wrappers[:1] == ("*",) and field.type.name != "Raw"
-            value = f"value := obj.{attributes[field.json]}"
-            yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
-            yield from _indent_lines(_generate_field_code(target, field))
+            value = f"obj.{attributes[field.json]}"
+            yield f"if {value} is not None:" if is_optional else f"if {value}:"
+            yield from _indent_lines([f"value = {value}", *_generate_field_code(target, field)])
         else:
             # An embedded Go struct. Protobuf nests its fields, but Python has them directly on `obj`.
             inner = f"{target}_"
             yield from _generate_message_code(inner, field.type.package, field.type.name, attributes)
-            yield f"if {inner}: {_generate_length_prefixed_code(target, field.proto, inner)}"
+            yield f"if {inner}:"
+            yield from _indent_lines(_generate_length_prefixed_code(target, field.proto, inner))
 
 
 def _generate_field_code(target: str, field: Field) -> list[str]:
@@ -104,14 +124,27 @@ def _generate_field_code(target: str, field: Field) -> list[str]:
         return _generate_repeated_field_code(target, field.proto, kind)
     if not wrappers:
         return _generate_value_code(target, field.proto, kind)
-    entry = _generate_wrapped_list_code if wrappers[1:] else _generate_value_code
+    return _generate_map_code(target, field.proto, kind, has_lists=len(wrappers) > 1)
+
+
+def _generate_map_code(target: str, number: int, kind: GoType, *, has_lists: bool) -> list[str]:
+    entry = _generate_wrapped_list_code if has_lists else _generate_value_code
     body = [
         "if not key.isascii(): key = utf_8(key)",
-        f'entry = f"{_field_tag_as_source_literal(1, BYTES)}{{V[len(key)]}}{{key}}"',
+        'entry = ""',
+        *_generate_length_prefixed_code("entry", 1, "key"),
         *entry("entry", 2, kind),
-        _generate_length_prefixed_code(target, field.proto, "entry"),
+        *_generate_length_prefixed_code(target, number, "entry", in_loop=True),
     ]
-    return ["for key, value in sorted(value.items()):", *_indent_lines(body)]
+    if not has_lists and kind.name in _SHORT_MAP_ENTRIES:
+        body = [
+            "k, v = len(key), len(value)",
+            f"if k + v <= {_MAX_SHORT_ENTRY_LENGTH} and key.isascii() and value.isascii():",
+            f'    {target} += f"{_field_tag_as_source_literal(number, BYTES)}{_SHORT_MAP_ENTRIES[kind.name]}"',
+            "    continue",
+            *body,
+        ]
+    return ["for key in sorted(entries := value):", *_indent_lines(["value = entries[key]", *body])]
 
 
 def _indent_lines(lines: list[str]) -> list[str]:
@@ -119,7 +152,7 @@ def _indent_lines(lines: list[str]) -> list[str]:
 
 
 def _generate_repeated_field_code(target: str, number: int, kind: GoType) -> list[str]:
-    return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind))]
+    return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind, in_loop=True))]
 
 
 def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[str]:
@@ -129,11 +162,11 @@ def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[
     return [
         'items = ""',
         *_generate_repeated_field_code("items", 1, kind),
-        _generate_length_prefixed_code(target, number, "items"),
+        *_generate_length_prefixed_code(target, number, "items"),
     ]
 
 
-def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
+def _generate_value_code(target: str, number: int, kind: GoType, *, in_loop: bool = False) -> list[str]:
     """Returns the source lines that append the variable ``value`` to ``target``."""
     wire_type = BYTES if kind.is_struct else _WIRE_TYPES.get(kind.name, BYTES)
     if wire_type != BYTES:
@@ -144,12 +177,17 @@ def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
     elif kind.name in _CUSTOM_ENCODERS:
         conversion = f"value = {kind.name}(value)"
     else:
-        conversion = "value = E[value.__class__](value)"
-    return [conversion, _generate_length_prefixed_code(target, number, "value")]
+        conversion = "value = E[type(value)](value)"
+    return [conversion, *_generate_length_prefixed_code(target, number, "value", in_loop=in_loop)]
 
 
-def _generate_length_prefixed_code(target: str, number: int, variable: str) -> str:
-    return f'{target} += f"{_field_tag_as_source_literal(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
+def _generate_length_prefixed_code(
+    target: str, number: int, variable: str, *, in_loop: bool = False
+) -> list[str]:
+    field = f"{_field_tag_as_source_literal(number, BYTES)}{{L[len({variable})]}}{{{variable}}}"
+    # Copying the target is faster than growing it, but would take quadratic time in a loop.
+    append = f'{target} += f"{field}"' if in_loop else f'{target} = f"{{{target}}}{field}"'
+    return [f"try: {append}", f"except IndexError: {target} += long_field({number}, {variable})"]
 
 
 def _field_tag_as_source_literal(number: int, wire_type: int) -> str:
@@ -222,7 +260,7 @@ _CUSTOM_ENCODERS: Final[Mapping[str, Encoder]] = {
     "MicroTime": _encode_time,
     "Duration": lambda value: f"\x08{_V[duration_nanoseconds(value)]}",
     "IntOrString": _encode_int_or_string,
-    "Raw": lambda value: _encode_length_prefixed(1, str(value, LATIN_1)),
+    "Raw": lambda value: f"\x0a{_V[len(value)]}{str(value, LATIN_1)}",
     "JSONSchemaPropsOrArray": _encode_schema_or_array,
     "JSONSchemaPropsOrBool": _encode_schema_or_bool,
     "JSONSchemaPropsOrStringArray": _encode_schema_or_strings,

@@ -285,7 +285,7 @@ def _prepare_list_encoding(
 
 def cached_protobuf_message(entry: StoredObjectVersion) -> bytes:
     """Returns an object's protobuf message, cached and shared by all readers and watches."""
-    return entry.get_or_compute(_encode_object_as_protobuf, _encode_object_as_protobuf)
+    return entry.get_or_compute("protobuf message", _encode_object_as_protobuf)
 
 
 def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
@@ -296,37 +296,34 @@ def _encode_protobuf_list(
     head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
     """Yields a protobuf list in chunks."""
-    made: dict[int, bytes] = {}
+    made: dict[int, list[bytes]] = {}
 
-    def encode_batch(number: int, batch: Sequence[StoredObjectVersion]) -> bytes:
-        charge_loop_work_budget(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES_PER_COST_UNIT)
-        made[number] = b"".join(map(protobuf.encode_list_item, map(message, batch)))
+    def encode_batch(number: int, batch: Sequence[StoredObjectVersion], size: int) -> bytes:
+        charge_loop_work_budget(size // _PROTOBUF_BYTES_PER_COST_UNIT)
+        made[number] = protobuf.encode_list_items(map(message, batch))
         return b""
 
     # The list begins with its total size, so encode all items first. These chunks send no bytes.
-    for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_BATCH_BYTES)):
-        yield partial(encode_batch, number, batch)
-    before, after = protobuf.encode_list_prefix_and_suffix(head, sum(map(len, made.values())))
-    yield from _coalesce_chunks((before, *made.values(), after))
-
-
-def _estimate_size(entry: StoredObjectVersion) -> int:
-    """The approximate size of an entry in JSON."""
-    return entry.size or _DEFAULT_ITEM_SIZE
+    for number, (batch, size) in enumerate(_split_into_batches(entries, _PROTOBUF_BATCH_BYTES)):
+        yield partial(encode_batch, number, batch, size)
+    total = sum(map(len, chain.from_iterable(made.values())))
+    before, after = protobuf.encode_list_prefix_and_suffix(head, total)
+    yield from _coalesce_chunks(chain((before,), map(b"".join, made.values()), (after,)))
 
 
 def _split_into_batches(
     entries: Sequence[StoredObjectVersion], limit: int
-) -> Iterator[Sequence[StoredObjectVersion]]:
-    """Splits the entries into batches of at most ``limit`` bytes. A larger entry gets its own batch."""
-    start = size = 0
+) -> Iterator[tuple[Sequence[StoredObjectVersion], int]]:
+    """Yields batches of at most ``limit`` bytes of JSON, and their sizes. A larger entry gets its own batch."""
+    start = total = 0
     for at, entry in enumerate(entries):
-        size += _estimate_size(entry)
-        if size > limit and at > start:
-            yield entries[start:at]
-            start, size = at, _estimate_size(entry)
+        size = entry.size or _DEFAULT_ITEM_SIZE
+        if total + size > limit and at > start:
+            yield entries[start:at], total
+            start, total = at, 0
+        total += size
     if start < len(entries):
-        yield entries[start:]
+        yield entries[start:], total
 
 
 def _coalesce_chunks(parts: Iterable[bytes]) -> Iterator[bytes]:
@@ -355,7 +352,7 @@ def _encode_json_list(
     with a newline.
     """
     before, left = head[:-2], len(entries)
-    for batch in _split_into_batches(entries, PIECE):
+    for batch, _ in _split_into_batches(entries, PIECE):
         left -= len(batch)
         yield b"".join((before, b",".join(map(item, batch)), b"," if left else b"]}\n"))
         before = b""
@@ -396,7 +393,7 @@ def _encode_pretty_list(
         yield empty + b"\n"
         return
     yield empty[: empty.rindex(b",") + 1]
-    for batch in _split_into_batches(entries, PIECE):
+    for batch, _ in _split_into_batches(entries, PIECE):
         document = b"{%b%b]}" % (array, b",".join(map(item, batch)))
         yield separator + msgspec.json.format(document, indent=2)[len(opening) : -len(closing)]
         separator = b"," + opening[opening.rindex(b"\n") :]
@@ -414,7 +411,7 @@ def _encode_yaml_list(
     before = {key: value for key, value in outer.items() if key < array}
     after = {key: value for key, value in outer.items() if key > array}
     yield to_yaml(encode(before)) + f"{array}:{'' if entries else ' []'}\n".encode()
-    for batch in _split_into_batches(entries, _YAML_BATCH_BYTES):
+    for batch, _ in _split_into_batches(entries, _YAML_BATCH_BYTES):
         yield partial(to_yaml, b"[%b]" % b",".join(map(item, batch)))
     if after:
         yield to_yaml(encode(after))

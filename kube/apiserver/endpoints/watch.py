@@ -73,6 +73,14 @@ class _EncodedEventBatch(Struct, frozen=True):
     """The content of a batch in a gzip stream, for the stream's checksum."""
 
 
+class _SingleWrite(Struct, frozen=True):
+    """A batch that a stream can send as it is: in one write, and without updating a checksum."""
+
+    format: str
+    events: list[StoredEvent]
+    message: bytes
+
+
 def _encode_json_event(event: StoredEvent) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (event.type.encode(), event.entry.encoded)
 
@@ -92,9 +100,11 @@ def _json_event_frame(type_: str, body: bytes) -> bytes:
 
 def _encode_protobuf_event(event: StoredEvent) -> bytes:
     obj = event.entry.object
-    return protobuf.encode_watch_event(
-        event.type, protobuf.wrap_in_envelope(obj.api_version, obj.kind, cached_protobuf_message(event.entry))
+    message = cached_protobuf_message(event.entry)
+    before, after = protobuf.encode_watch_event_prefix_and_suffix(
+        event.type, obj.api_version, obj.kind, len(message)
     )
+    return b"".join((before, message, after))
 
 
 def _protobuf_event_frame(type_: str, body: bytes) -> bytes:
@@ -238,6 +248,8 @@ class WatchFlusher:
         self._stream_count = 0
         self._batches: dict[tuple[str, StoredEvent], _EncodedEventBatch] = {}
         """The batches of this round by format and first event, kept so that other streams can reuse them."""
+        self.latest_batch: _SingleWrite | None = None
+        """The next streams of a round usually wait for the same events, and then skip all other bookkeeping."""
 
     def schedule(self, stream: "WatchStream") -> None:
         """Schedules writing the stream's pending events to its client."""
@@ -286,6 +298,7 @@ class WatchFlusher:
             loop.call_soon(self._flush_for_time_slice)
             return
         self._batches.clear()
+        self.latest_batch = None
         if self._next:
             is_slow = (
                 self._stream_count > _MAX_STREAMS_WITHOUT_PAUSE and self._spent >= _PAUSE_THRESHOLD_SECONDS
@@ -307,6 +320,12 @@ class WatchFlusher:
             if len(self._batches) >= _MAX_SHARED_BATCHES:
                 self._batches.clear()
             batch = self._batches[key] = frames.encode_batch(events)
+            if (
+                len(batch.messages) == 1
+                and len(batch.messages[0]) <= _MAX_WRITE_BYTES
+                and not batch.uncompressed
+            ):
+                self.latest_batch = _SingleWrite(frames.shared, batch.events, batch.messages[0])
         return batch
 
 
@@ -315,6 +334,24 @@ class WatchStream:
 
     The watch and the HTTP stream end together. If the watch fails, the client receives the error first.
     """
+
+    __slots__ = (
+        "_backlog",
+        "_backlog_bytes",
+        "_caught_up_format",
+        "_ended",
+        "_error",
+        "_finish",
+        "_flusher",
+        "_frames",
+        "_handle",
+        "_pending",
+        "_scheduled",
+        "_sent",
+        "_unsent",
+        "_writer",
+        "flow",
+    )
 
     def __init__(self, frames: WatchFrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:
         """``sent`` is the metric that counts sent events."""
@@ -329,6 +366,8 @@ class WatchStream:
         """The rest of a large event. Only slices go to the connection, which would copy what it can't send."""
         self.flow = WatchFlow(self._pending)
         self._scheduled = False
+        self._caught_up_format: str | None = None
+        """The stream's format, or None if the stream has a backlog or has ended."""
         self._ended = False
         self._error: ApiError | None = None
         self._writer: StreamWriter | None = None
@@ -349,16 +388,21 @@ class WatchStream:
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
         writer = self._writer
         if self._pending or writer is None or writer.congested:
-            self._backlog_bytes += sum(map(StoredEvent.estimate_memory_bytes, events))
-            if self._backlog_bytes > MAX_BACKLOG_BYTES:
-                self.flow.pause()
-        else:
-            self._schedule_flush()
-        self._pending.extend(events)
+            self._caught_up_format = None
+            for event in events:
+                self._backlog_bytes += event.estimate_memory_bytes()
+                if self._backlog_bytes > MAX_BACKLOG_BYTES:
+                    self.flow.pause()
+                    break
+        elif not self._scheduled:
+            self._scheduled = True
+            self._flusher.schedule(self)
+        self._pending += events
         return True
 
     def closed(self, error: ApiError | None) -> None:
         self._ended = True
+        self._caught_up_format = None
         self._handle = None
         self._error = error
         self._schedule_flush()
@@ -396,41 +440,54 @@ class WatchStream:
     def flush(self) -> None:
         """Writes pending events, as far as the client can accept them."""
         self._scheduled = False
-        writer, pending, frames = self._writer, self._pending, self._frames
+        writer, last = self._writer, self._flusher.latest_batch
         if writer is None:
             return
-        written = 0
         try:
-            while (pending or self._unsent) and written < _MAX_FLUSH_BYTES and not writer.congested:
-                if self._unsent:
-                    written += self._write_slice(writer)
-                    continue
-                batch = self._flusher.get_or_encode_batch(frames, pending)
-                del pending[: len(batch.events)]
-                self._sent.value += len(batch.events)
-                if frames.envelope is not None:
-                    frames.envelope.add(batch.uncompressed)
-                for message in batch.messages:
-                    if len(message) > _MAX_WRITE_BYTES and not frames.is_websocket:
-                        self._unsent = memoryview(message)
-                    else:
-                        writer.write(message)
-                        written += len(batch.uncompressed or message)
+            if last is not None and last.format == self._caught_up_format and last.events == self._pending:
+                self._pending.clear()
+                self._sent.value += len(last.events)
+                writer.write(last.message)
+                return
+            self._write_batches(writer)
         except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
             self.on_connection_lost()
             writer.abort()
             return
+        self._caught_up_format = None
+        has_more = bool(self._pending or self._unsent)
         # A client that reads slowly must not slow down writers.
-        self._backlog.report(bool(pending or self._unsent) and not writer.congested)
-        if pending or self._unsent:
+        self._backlog.report(has_more and not writer.congested)
+        if has_more:
             if not writer.congested:
                 self._schedule_flush()
         elif self._ended:
             self._finish_stream(writer)
-        elif self._backlog_bytes:
-            self._backlog_bytes = 0
-            self.flow.resume()
+        else:
+            self._caught_up_format = self._frames.shared
+            if self._backlog_bytes:
+                self._backlog_bytes = 0
+                self.flow.resume()
+
+    def _write_batches(self, writer: StreamWriter) -> None:
+        pending, frames = self._pending, self._frames
+        written = 0
+        while (pending or self._unsent) and written < _MAX_FLUSH_BYTES and not writer.congested:
+            if self._unsent:
+                written += self._write_slice(writer)
+                continue
+            batch = self._flusher.get_or_encode_batch(frames, pending)
+            del pending[: len(batch.events)]
+            self._sent.value += len(batch.events)
+            if frames.envelope is not None:
+                frames.envelope.add(batch.uncompressed)
+            for message in batch.messages:
+                if len(message) > _MAX_WRITE_BYTES and not frames.is_websocket:
+                    self._unsent = memoryview(message)
+                else:
+                    writer.write(message)
+                    written += len(batch.uncompressed or message)
 
     def _write_slice(self, writer: StreamWriter) -> int:
         piece, self._unsent = bytes(self._unsent[:_MAX_WRITE_BYTES]), self._unsent[_MAX_WRITE_BYTES:] or b""

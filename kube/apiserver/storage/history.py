@@ -2,7 +2,7 @@
 
 from contextlib import aclosing
 from typing import Final
-from weakref import WeakValueDictionary
+from weakref import ref
 
 from kube.apimachinery.errors import ApiError, too_old_resource_version
 from kube.apiserver.storage.errors import CorruptObjectError
@@ -19,6 +19,15 @@ from kube.store.kv import EventType
 PAGE_BYTES: Final = 1 << 20
 """A watcher that can be paused reads the history in pages of about this stored size. No page splits a revision."""
 
+_EventKey = tuple[str, bytes, int]
+
+
+class _EventReference(ref[StoredEvent]):
+    """A weak reference that knows its key. A WeakValueDictionary's insertions would delay a watch's first event."""
+
+    __slots__ = ("key",)
+    key: _EventKey
+
 
 class HistoryReader:
     def __init__(self, resource: str, cache: WatchCache, storage: Etcd3Storage, tasks: TaskOwner) -> None:
@@ -26,7 +35,7 @@ class HistoryReader:
         self._cache = cache
         self._storage = storage
         self._tasks = tasks
-        self._undelivered: WeakValueDictionary[tuple[str, bytes, int], StoredEvent] = WeakValueDictionary()
+        self._undelivered: dict[_EventKey, _EventReference] = {}
 
     async def catch_up(self, watcher: Watcher) -> None:
         """Delivers the changes after the watcher's position, until the watcher is live, paused or closed.
@@ -63,8 +72,20 @@ class HistoryReader:
         """
         if watcher.flow is None:
             return events
-        known = self._undelivered
-        return [known.setdefault((each.type, each.entry.key, each.entry.revision), each) for each in events]
+        known, forget = self._undelivered, self._forget_event
+        shared = []
+        for event in events:
+            key = event.type, event.entry.key, event.entry.revision
+            reference = known.get(key)
+            held = None if reference is None else reference()
+            if held is None:
+                reference = known[key] = _EventReference(event, forget)
+                reference.key = key
+            shared.append(held or event)
+        return shared
+
+    def _forget_event(self, reference: _EventReference) -> None:
+        self._undelivered.pop(reference.key, None)
 
     async def _deliver_page(self, watcher: Watcher, page_bytes: float) -> None:
         if watcher.position >= self._cache.floor:

@@ -52,12 +52,12 @@ class PerInstanceMemoCache(msgspec.Struct, eq=False, kw_only=True):
         """Returns ``make(self)``, cached under ``key``. A key identifies one derived form, such as an API
         version or encoding.
         """
-        if self._views is None:
-            self._views = {}
-        try:
-            found: T = self._views[key]
-        except KeyError:
-            found = self._views[key] = make(self)
+        views = self._views
+        if views is None:
+            views = self._views = {}
+        if key not in views:
+            views[key] = make(self)
+        found: T = views[key]
         return found
 
 

@@ -8,10 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.api.protobuf import (
-    encode_list_item,
+    encode_list_items,
     encode_list_prefix_and_suffix,
     encode_message,
     encode_watch_event,
+    encode_watch_event_prefix_and_suffix,
     json_to_protobuf,
     protobuf_to_json,
     supports_protobuf,
@@ -61,7 +62,7 @@ def test_an_object_comes_back(obj):
 
 def test_a_list_has_the_messages_of_its_items():
     head = b'{"kind":"PodList","apiVersion":"v1","metadata":{"resourceVersion":"7"},"items":[]}'
-    items = encode_list_item(encode_message(decode(Pod, json.dumps(POD).encode()))) * 2
+    items = b"".join(encode_list_items([encode_message(decode(Pod, json.dumps(POD).encode()))] * 2))
     before, after = encode_list_prefix_and_suffix(head, len(items))
     item = {key: value for key, value in POD.items() if key not in ("kind", "apiVersion")}
     assert_same(protobuf_to_json(before + items + after), json.loads(head) | {"items": [item] * 2})
@@ -74,6 +75,21 @@ def test_a_frame_of_a_watch():
     event = dict(iter_fields(frame[4:]))
     assert event[1] == b"ADDED"
     assert dict(iter_fields(event[2])) == {1: obj}
+
+
+@pytest.mark.parametrize("size", [0, 105, 127, 128, 16_370, 16_384])
+def test_a_message_between_prefix_and_suffix_is_a_watch_frame(size):
+    message = b"x" * size
+    before, after = encode_watch_event_prefix_and_suffix("ADDED", "v1", "Pod", size)
+    assert before + message + after == encode_watch_event("ADDED", wrap_in_envelope("v1", "Pod", message))
+
+
+def test_fields_and_map_entries_come_back_at_the_limits_of_their_length_prefixes():
+    for length in (*range(115, 135), *range(2035, 2055), 16_384):
+        text = "x" * length
+        metadata = {"name": text, "annotations": {"": text, text: "", "a": "é"}, "finalizers": [text] * 2}
+        pod = POD | {"metadata": metadata, "spec": {"overhead": {text: "1"}}}
+        assert_same(protobuf_to_json(json_to_protobuf(json.dumps(pod).encode())), pod)
 
 
 def test_verbs_are_a_message():

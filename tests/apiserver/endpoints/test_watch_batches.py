@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+from random import Random
+from unittest.mock import Mock
 
 import pytest
 
@@ -108,6 +110,61 @@ async def test_each_backlog_may_reach_the_limit_before_the_watch_is_paused(monke
         ]
         writer.congested = False
         stream.flush()
+
+
+def open_stream(flusher, sent, **options):
+    writer = Writer()
+    stream = WatchStream(encoder(**options), flusher, sent)
+    stream.on_opened(writer, writer.finish)
+    stream.flush()
+    return stream, writer
+
+
+async def test_streams_that_have_caught_up_look_up_an_event_once():
+    flusher, sent = WatchFlusher(), Counter()
+    flusher.get_or_encode_batch = Mock(wraps=flusher.get_or_encode_batch)
+    opened = [open_stream(flusher, sent) for _ in range(5)]
+    events = [event("a"), event("b")]
+    for stream, _ in opened:
+        stream.deliver(events)
+    await until(lambda: all(len(writer.events) == 2 for _, writer in opened))
+    assert (flusher.get_or_encode_batch.call_count, sent.value) == (1, 10)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {},
+        {"compression": "stream"},
+        {"compression": "members"},
+        {"websocket": True, "chunked": False},
+        {"form": ResponseRepresentation(media="protobuf")},
+        {"form": ResponseRepresentation(transform="Table")},
+    ],
+    ids=["json", "gzip stream", "gzip members", "websocket", "protobuf", "table"],
+)
+async def test_a_stream_behaves_the_same_among_others_as_alone(options, monkeypatch):
+    monkeypatch.setattr(watch, "MAX_BACKLOG_BYTES", 100)
+    rng, flusher = Random(0), WatchFlusher()
+    twins = [
+        [open_stream(each, Counter(), **own) for each in (flusher, WatchFlusher())]
+        for own in [{}, *[options] * 4]
+    ]
+    for left in reversed(range(60)):
+        events = events_of(rng.choice([1, 1, 1, 20_000, 300_000]) if left > 9 else 1, rng.choice([1, 2]))
+        for pair in twins:
+            is_congested = left > 9 and rng.random() < 0.15
+            selected = events[:1] if left < 7 and rng.random() < 0.3 else events
+            outcomes = []
+            for stream, writer in pair:
+                writer.congested = is_congested
+                stream.deliver(selected)
+                if not left:
+                    stream.closed(None)
+                stream.flush()
+                outcomes.append((writer.frames, writer.finished, stream.flow.is_paused))
+                writer.frames = []
+            assert outcomes[0] == outcomes[1]
 
 
 class CostlyStreams:

@@ -47,6 +47,15 @@ async def test_watchers_share_a_past_event_only_if_it_has_the_same_type_for_both
     assert also_resumed.events[0] is resumed.events[0]
 
 
+async def test_a_shared_event_is_forgotten_when_no_receiver_holds_it(cacher, fill, make_sink):
+    await fill("a")
+    sink = make_sink()
+    await cacher.watch(WatchOptions(flow=WatchFlow()), sink)
+    assert len(cacher._history._undelivered) == 1
+    sink.batches.clear()
+    assert not cacher._history._undelivered
+
+
 class SlowReceiver:
     """Pauses its watch after each batch."""
 
