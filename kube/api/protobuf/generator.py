@@ -3,17 +3,19 @@ r"""Generates the function that encodes one API type as a protobuf message.
 For example, the function for a LocalObjectReference is::
 
     def encode(obj):
-        out = ""
-        if obj.name:
-            value = obj.name
-            if not value.isascii(): value = utf_8(value)
-            try: out = f"{out}\x0a{L[len(value)]}{value}"
-            except IndexError: out += long_field(1, value)
-        return out
+        try:
+            out = ""
+            if obj.name:
+                value = obj.name
+                if not value.isascii(): value = utf_8(value)
+                out = f"{out}\x0a{L[len(value)]}{value}"
+            return out
+        except IndexError:
+            return retry_with_long_fields(obj)
 
 The generated functions represent bytes as Latin-1 strings. This is faster, because one f-string can encode a
 whole field, whereas bytes would need four operations. ``L`` has the varints of common lengths. It is a tuple,
-because Python indexes that much faster than a cache.
+because Python indexes that much faster than the cache ``V``. A type switches to ``V`` at its first longer field.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -32,7 +34,6 @@ LATIN_1: Final = "latin-1"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
-_COMMON_LENGTHS: Final = 2048
 _TYPES_WITH_CACHED_ENCODING: Final = ("ProjectedVolumeSource", "Toleration")
 """The types whose encodings are cached, because admission gives nearly all pods identical values."""
 _SHORT_MAP_ENTRIES: Final = {
@@ -58,7 +59,9 @@ class _VarintCache(dict[int, str]):
 
 @cache
 def _get_length_varints() -> tuple[str, ...]:
-    return tuple(_V[length] for length in range(_COMMON_LENGTHS))
+    """Returns the varints of the numbers below ``_CACHED_VARINTS``. ``encode_varint`` would take milliseconds."""
+    chars = bytes(range(256)).decode(LATIN_1)
+    return (*chars[:128], *[low + high for high in chars[1 : _CACHED_VARINTS // 128] for low in chars[128:]])
 
 
 class _ProtobufEncoderCache(dict[type[Any], Encoder]):
@@ -72,11 +75,17 @@ class _ProtobufEncoderCache(dict[type[Any], Encoder]):
             *_generate_message_code("out", go_package_of_struct(cls), cls.__name__, attributes),
             "return out",
         ]
+        lines = ["try:", *_indent_lines(lines), "except IndexError: return retry_with_long_fields(obj)"]
         source = "\n".join(("def encode(obj):", *_indent_lines(lines)))
+
+        def retry_with_long_fields(obj: Any) -> str:
+            scope["L"] = _V
+            return self[cls](obj)
+
         scope: dict[str, Any] = {
             "V": _V,
             "L": _get_length_varints(),
-            "long_field": _encode_length_prefixed,
+            "retry_with_long_fields": retry_with_long_fields,
             "E": self,
             "utf_8": _encode_utf8_as_latin1,
             "double": _encode_double,
@@ -109,8 +118,7 @@ def _generate_message_code(
             # An embedded Go struct. Protobuf nests its fields, but Python has them directly on `obj`.
             inner = f"{target}_"
             yield from _generate_message_code(inner, field.type.package, field.type.name, attributes)
-            yield f"if {inner}:"
-            yield from _indent_lines(_generate_length_prefixed_code(target, field.proto, inner))
+            yield f"if {inner}: {_generate_length_prefixed_code(target, field.proto, inner)}"
 
 
 def _generate_field_code(target: str, field: Field) -> list[str]:
@@ -131,10 +139,9 @@ def _generate_map_code(target: str, number: int, kind: GoType, *, has_lists: boo
     entry = _generate_wrapped_list_code if has_lists else _generate_value_code
     body = [
         "if not key.isascii(): key = utf_8(key)",
-        'entry = ""',
-        *_generate_length_prefixed_code("entry", 1, "key"),
+        f'entry = f"{_field_tag_as_source_literal(1, BYTES)}{{L[len(key)]}}{{key}}"',
         *entry("entry", 2, kind),
-        *_generate_length_prefixed_code(target, number, "entry", in_loop=True),
+        _generate_length_prefixed_code(target, number, "entry", in_loop=True),
     ]
     if not has_lists and kind.name in _SHORT_MAP_ENTRIES:
         body = [
@@ -162,7 +169,7 @@ def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[
     return [
         'items = ""',
         *_generate_repeated_field_code("items", 1, kind),
-        *_generate_length_prefixed_code(target, number, "items"),
+        _generate_length_prefixed_code(target, number, "items"),
     ]
 
 
@@ -178,16 +185,13 @@ def _generate_value_code(target: str, number: int, kind: GoType, *, in_loop: boo
         conversion = f"value = {kind.name}(value)"
     else:
         conversion = "value = E[type(value)](value)"
-    return [conversion, *_generate_length_prefixed_code(target, number, "value", in_loop=in_loop)]
+    return [conversion, _generate_length_prefixed_code(target, number, "value", in_loop=in_loop)]
 
 
-def _generate_length_prefixed_code(
-    target: str, number: int, variable: str, *, in_loop: bool = False
-) -> list[str]:
+def _generate_length_prefixed_code(target: str, number: int, variable: str, *, in_loop: bool = False) -> str:
     field = f"{_field_tag_as_source_literal(number, BYTES)}{{L[len({variable})]}}{{{variable}}}"
     # Copying the target is faster than growing it, but would take quadratic time in a loop.
-    append = f'{target} += f"{field}"' if in_loop else f'{target} = f"{{{target}}}{field}"'
-    return [f"try: {append}", f"except IndexError: {target} += long_field({number}, {variable})"]
+    return f'{target} += f"{field}"' if in_loop else f'{target} = f"{{{target}}}{field}"'
 
 
 def _field_tag_as_source_literal(number: int, wire_type: int) -> str:

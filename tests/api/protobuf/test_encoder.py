@@ -18,6 +18,7 @@ from kube.api.protobuf import (
     supports_protobuf,
     wrap_in_envelope,
 )
+from kube.api.protobuf.generator import ENCODERS
 from kube.api.protobuf.messages import go_type_for_kind, struct_class_for_kind
 from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import fields_of
@@ -85,7 +86,8 @@ def test_a_message_between_prefix_and_suffix_is_a_watch_frame(size):
 
 
 def test_fields_and_map_entries_come_back_at_the_limits_of_their_length_prefixes():
-    for length in (*range(115, 135), *range(2035, 2055), 16_384):
+    for length in (*range(120, 130), 4095, 4096, 16_384):
+        ENCODERS.clear()  # an encoder changes at its first long field
         text = "x" * length
         metadata = {"name": text, "annotations": {"": text, text: "", "a": "é"}, "finalizers": [text] * 2}
         pod = POD | {"metadata": metadata, "spec": {"overhead": {text: "1"}}}
