@@ -3,18 +3,24 @@ r"""Generates the function that encodes one API type as a protobuf message.
 For example, the function for a LocalObjectReference is::
 
     def encode(obj):
-        out = ""
-        if value := obj.name:
-            if not value.isascii(): value = utf_8(value)
-            out += f"\x0a{V[len(value)]}{value}"
-        return out
+        try:
+            out = ""
+            if obj.name:
+                value = obj.name
+                if not value.isascii(): value = utf_8(value)
+                out = f"{out}\x0a{L[len(value)]}{value}"
+            return out
+        except IndexError:
+            return retry_with_long_fields(obj)
 
 The generated functions represent bytes as Latin-1 strings. This is faster, because one f-string can encode a
-whole field, whereas bytes would need four operations.
+whole field, whereas bytes would need four operations. ``L`` has the varints of common lengths. It is a tuple,
+because Python indexes that much faster than the cache ``V``. A type switches to ``V`` at its first longer field.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from struct import pack
 from typing import Any, Final
 
@@ -30,6 +36,13 @@ _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
 _TYPES_WITH_CACHED_ENCODING: Final = ("ProjectedVolumeSource", "Toleration")
 """The types whose encodings are cached, because admission gives nearly all pods identical values."""
+_SHORT_MAP_ENTRIES: Final = {
+    "string": r"{L[k + v + 4]}\x0a{L[k]}{key}\x12{L[v]}{value}",
+    "Quantity": r"{L[k + v + 6]}\x0a{L[k]}{key}\x12{L[v + 2]}\x0a{L[v]}{value}",
+}
+"""The f-strings that encode a label or a resource in one step. ``k`` and ``v`` are the lengths of key and value."""
+_MAX_SHORT_ENTRY_LENGTH: Final = 125
+"""Up to this ``k + v``, each length inside a map entry takes one byte."""
 _WIRE_TYPES: Final = {"bool": VARINT, "int": VARINT, "int32": VARINT, "int64": VARINT, "float64": FIXED64}
 
 Encoder = Callable[[Any], str]
@@ -44,6 +57,13 @@ class _VarintCache(dict[int, str]):
         return text
 
 
+@cache
+def _get_length_varints() -> tuple[str, ...]:
+    """Returns the varints of the numbers below ``_CACHED_VARINTS``. ``encode_varint`` would take milliseconds."""
+    chars = bytes(range(256)).decode(LATIN_1)
+    return (*chars[:128], *[low + high for high in chars[1 : _CACHED_VARINTS // 128] for low in chars[128:]])
+
+
 class _ProtobufEncoderCache(dict[type[Any], Encoder]):
     """Maps types to their encoders. Each encoder is generated on first use, because types can be recursive
     and most types are never encoded.
@@ -55,9 +75,17 @@ class _ProtobufEncoderCache(dict[type[Any], Encoder]):
             *_generate_message_code("out", go_package_of_struct(cls), cls.__name__, attributes),
             "return out",
         ]
+        lines = ["try:", *_indent_lines(lines), "except IndexError: return retry_with_long_fields(obj)"]
         source = "\n".join(("def encode(obj):", *_indent_lines(lines)))
+
+        def retry_with_long_fields(obj: Any) -> str:
+            scope["L"] = _V
+            return self[cls](obj)
+
         scope: dict[str, Any] = {
             "V": _V,
+            "L": _get_length_varints(),
+            "retry_with_long_fields": retry_with_long_fields,
             "E": self,
             "utf_8": _encode_utf8_as_latin1,
             "double": _encode_double,
@@ -83,9 +111,9 @@ def _generate_message_code(
             continue
         if field.json:
             is_optional = field.type.wrappers[:1] == ("*",) and field.type.name != "Raw"
-            value = f"value := obj.{attributes[field.json]}"
-            yield f"if ({value}) is not None:" if is_optional else f"if {value}:"
-            yield from _indent_lines(_generate_field_code(target, field))
+            value = f"obj.{attributes[field.json]}"
+            yield f"if {value} is not None:" if is_optional else f"if {value}:"
+            yield from _indent_lines([f"value = {value}", *_generate_field_code(target, field)])
         else:
             # An embedded Go struct. Protobuf nests its fields, but Python has them directly on `obj`.
             inner = f"{target}_"
@@ -104,14 +132,26 @@ def _generate_field_code(target: str, field: Field) -> list[str]:
         return _generate_repeated_field_code(target, field.proto, kind)
     if not wrappers:
         return _generate_value_code(target, field.proto, kind)
-    entry = _generate_wrapped_list_code if wrappers[1:] else _generate_value_code
+    return _generate_map_code(target, field.proto, kind, has_lists=len(wrappers) > 1)
+
+
+def _generate_map_code(target: str, number: int, kind: GoType, *, has_lists: bool) -> list[str]:
+    entry = _generate_wrapped_list_code if has_lists else _generate_value_code
     body = [
         "if not key.isascii(): key = utf_8(key)",
-        f'entry = f"{_field_tag_as_source_literal(1, BYTES)}{{V[len(key)]}}{{key}}"',
+        f'entry = f"{_field_tag_as_source_literal(1, BYTES)}{{L[len(key)]}}{{key}}"',
         *entry("entry", 2, kind),
-        _generate_length_prefixed_code(target, field.proto, "entry"),
+        _generate_length_prefixed_code(target, number, "entry", in_loop=True),
     ]
-    return ["for key, value in sorted(value.items()):", *_indent_lines(body)]
+    if not has_lists and kind.name in _SHORT_MAP_ENTRIES:
+        body = [
+            "k, v = len(key), len(value)",
+            f"if k + v <= {_MAX_SHORT_ENTRY_LENGTH} and key.isascii() and value.isascii():",
+            f'    {target} += f"{_field_tag_as_source_literal(number, BYTES)}{_SHORT_MAP_ENTRIES[kind.name]}"',
+            "    continue",
+            *body,
+        ]
+    return ["for key in sorted(entries := value):", *_indent_lines(["value = entries[key]", *body])]
 
 
 def _indent_lines(lines: list[str]) -> list[str]:
@@ -119,7 +159,7 @@ def _indent_lines(lines: list[str]) -> list[str]:
 
 
 def _generate_repeated_field_code(target: str, number: int, kind: GoType) -> list[str]:
-    return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind))]
+    return ["for value in value:", *_indent_lines(_generate_value_code(target, number, kind, in_loop=True))]
 
 
 def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[str]:
@@ -133,7 +173,7 @@ def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[
     ]
 
 
-def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
+def _generate_value_code(target: str, number: int, kind: GoType, *, in_loop: bool = False) -> list[str]:
     """Returns the source lines that append the variable ``value`` to ``target``."""
     wire_type = BYTES if kind.is_struct else _WIRE_TYPES.get(kind.name, BYTES)
     if wire_type != BYTES:
@@ -144,12 +184,14 @@ def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
     elif kind.name in _CUSTOM_ENCODERS:
         conversion = f"value = {kind.name}(value)"
     else:
-        conversion = "value = E[value.__class__](value)"
-    return [conversion, _generate_length_prefixed_code(target, number, "value")]
+        conversion = "value = E[type(value)](value)"
+    return [conversion, _generate_length_prefixed_code(target, number, "value", in_loop=in_loop)]
 
 
-def _generate_length_prefixed_code(target: str, number: int, variable: str) -> str:
-    return f'{target} += f"{_field_tag_as_source_literal(number, BYTES)}{{V[len({variable})]}}{{{variable}}}"'
+def _generate_length_prefixed_code(target: str, number: int, variable: str, *, in_loop: bool = False) -> str:
+    field = f"{_field_tag_as_source_literal(number, BYTES)}{{L[len({variable})]}}{{{variable}}}"
+    # Copying the target is faster than growing it, but would take quadratic time in a loop.
+    return f'{target} += f"{field}"' if in_loop else f'{target} = f"{{{target}}}{field}"'
 
 
 def _field_tag_as_source_literal(number: int, wire_type: int) -> str:
@@ -222,7 +264,7 @@ _CUSTOM_ENCODERS: Final[Mapping[str, Encoder]] = {
     "MicroTime": _encode_time,
     "Duration": lambda value: f"\x08{_V[duration_nanoseconds(value)]}",
     "IntOrString": _encode_int_or_string,
-    "Raw": lambda value: _encode_length_prefixed(1, str(value, LATIN_1)),
+    "Raw": lambda value: f"\x0a{_V[len(value)]}{str(value, LATIN_1)}",
     "JSONSchemaPropsOrArray": _encode_schema_or_array,
     "JSONSchemaPropsOrBool": _encode_schema_or_bool,
     "JSONSchemaPropsOrStringArray": _encode_schema_or_strings,
