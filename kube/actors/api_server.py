@@ -73,6 +73,7 @@ class ApiServer(Actor[None]):
             routes=self._routes,
         )
         await instance.start()
+        context.track_requests(lambda: instance.backend.requests)
         self._loopback.attach_instance(instance)
 
     @property

@@ -128,6 +128,18 @@ async def test_rates_add_up_to_the_work_that_was_done() -> None:
             rates.append(report["watches"]["eventsPerSecond"]["clients"])
             assert [round(rate * report["seconds"]) for rate in rates] == [count] * 3
             assert report["requestsPerSecond"] >= report["writesPerSecond"]
+            order = [(each["isBehind"], each["eventsPerSecond"]) for each in report["watches"]["items"]]
+            assert order == sorted(order, reverse=True)
+
+
+async def test_the_drawn_tree_counts_the_requests_of_the_api_server() -> None:
+    def count_requests() -> int:
+        return int(re.search(r"\(ApiServer\) running, (\d+) requests", cluster.system.draw())[1])
+
+    async with Cluster(nodes=0) as cluster:
+        before = count_requests()
+        await create_maps(cluster, 3)
+        assert count_requests() >= before + 3
 
 
 @pytest.mark.long

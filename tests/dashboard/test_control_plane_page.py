@@ -1,6 +1,9 @@
 """What the Control plane tab shows of each kind of trouble, in a real browser."""
 
 import asyncio
+import os
+import signal
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -10,14 +13,22 @@ from kube import Cluster
 from kube.api.types.core_v1 import ConfigMap
 from kube.base.concurrency.tasks import TaskOwner
 from tests.dashboard.browser import Browser
-from tests.dashboard.test_control_plane import Worker, create_maps
+from tests.dashboard.test_control_plane import TOKENS, Worker, create_maps
 from tests.dashboard.test_dashboard import HOSTILE, LOCAL, TEXT, browsing, click, serving
+from tests.platforms import needs
 
 pytestmark = pytest.mark.long
 
 UPDATES = "performance.getEntriesByName(new URL('debug/control-plane', location).href).length"
 ROW = "[...document.querySelectorAll(arguments[0])].map(row => [...row.cells].map(cell => cell.textContent.trim()))"
 MARKED = "return document.querySelector(`[data-stage=${arguments[0]}]`).dataset.health"
+WATCHER = """
+import http.client, ssl, sys
+server = http.client.HTTPSConnection(sys.argv[1].removeprefix("https://"), context=ssl._create_unverified_context())
+headers = {"Authorization": "Bearer admin", "User-Agent": "stopped/1.0"}
+server.request("GET", "/api/v1/configmaps?watch=true&labelSelector=app", headers=headers)
+server.getresponse().read()
+"""
 
 
 @asynccontextmanager
@@ -52,7 +63,7 @@ async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> N
 
         await store.stop_member(second)
         await browser.call("POST", "/refresh")
-        await click(browser, "#views button", "Control plane")
+        await browser.until(TEXT, "#views [aria-pressed=true]", "Control plane")
         await expect_finding(browser, "no quorum")
         assert await browser.run(MARKED, "store") == "failing"
 
@@ -68,6 +79,24 @@ async def test_the_page_shows_a_watcher_that_stops_reading() -> None:
             await anext(watch)
             await browser.until(TEXT, "[data-stage=watches]", "0 behind")
         assert await browser.complaints() == []
+
+
+@needs.sock_diag
+async def test_the_page_shows_a_stopped_https_watcher_after_one_small_event() -> None:
+    async with Cluster(nodes=2, tokens=TOKENS, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        watcher = await asyncio.create_subprocess_exec(sys.executable, "-c", WATCHER, cluster.url)
+        try:
+            await browser.until(TEXT, "#watches", "stopped/1.0")
+            watcher.send_signal(signal.SIGSTOP)
+            await asyncio.to_thread(os.waitid, os.P_PID, watcher.pid, os.WSTOPPED)
+            await create_maps(cluster, 1)
+            await expect_finding(browser, "A watch of configmaps by stopped/1.0 is ")
+            assert (await read_rows(browser, "watches"))["stopped/1.0 admin"][-1].endswith((" bytes", " kB"))
+            watcher.send_signal(signal.SIGCONT)
+            await browser.until(TEXT, "[data-stage=watches]", "0 behind")
+        finally:
+            watcher.kill()
+            await watcher.wait()
 
 
 async def test_the_page_shows_a_slow_actor() -> None:

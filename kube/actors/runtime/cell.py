@@ -86,6 +86,8 @@ class ActorCell:
         actor = self._create_actor()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
         self.info = ActorInfo(path, type(actor).__name__, self.mailbox.capacity)
+        self.reported: tuple[int, float, int] | None = None
+        """The handled messages, busy seconds and waiting work at the last report on the control plane."""
         self.ref: Ref[Any] = Ref(self.mailbox, self._stopped)
         self._attach_actor(actor)
 
@@ -99,6 +101,8 @@ class ActorCell:
             info.busy += self.system.stopwatch() - self.turns.awaiting_since
         if self.count_queued is not None:
             info.queued = self.count_queued()
+        if self.count_requests is not None:
+            info.requests = self.count_requests()
         return info
 
     def _create_actor(self) -> Behavior[Any]:
@@ -114,6 +118,7 @@ class ActorCell:
         self.tasks = owner(self.path, on_error=lambda task, error: self.fail(error, task=task.get_name()))
         self.timers: list[Timer] = []
         self.count_queued: Callable[[], int] | None = None
+        self.count_requests: Callable[[], int] | None = None
         self.children = Supervisor(self)
         self._starting: asyncio.Task[None] | None = None
         self._stop_hook_task: asyncio.Task[None] | None = None

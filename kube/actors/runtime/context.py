@@ -152,3 +152,7 @@ class Context(Generic[M]):
     def track_work_queue(self, count: Callable[[], int]) -> None:
         """Sets the source of `ActorInfo.queued`, for an actor that moves its messages to a queue of its own."""
         self._cell.count_queued = count
+
+    def track_requests(self, count: Callable[[], int]) -> None:
+        """Sets the source of `ActorInfo.requests`, for an actor whose work bypasses its mailbox."""
+        self._cell.count_requests = count

@@ -43,6 +43,8 @@ class ActorInfo:
     """The type and text of the last exception that failed the actor."""
     failed_at: float = 0.0
     """The monotonic time of that failure, on the system's clock."""
+    requests: int | None = None
+    """The API server's reads and writes of objects since its last start. None for all other actors."""
 
     @property
     def is_alive(self) -> bool:
@@ -53,7 +55,8 @@ def format_tree(actors: Iterable[ActorInfo]) -> str:
     lines = []
     for info in actors:
         *parents, name = info.path[1:].split("/")
-        line = f"{'  ' * len(parents)}{name} ({info.kind}) {info.state}, {info.handled} handled"
+        work = f"{info.handled} handled" if info.requests is None else f"{info.requests} requests"
+        line = f"{'  ' * len(parents)}{name} ({info.kind}) {info.state}, {work}"
         if info.depth:
             line += f", {info.depth} of {info.capacity} waiting"
         if info.restarts:

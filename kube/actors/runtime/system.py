@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from types import TracebackType
 from typing import Any, Final, Self
 
@@ -165,13 +165,11 @@ class ActorSystem:
         return next((cell for cell in self.walk_cells() if cell.path == path), None)
 
     def walk_cells(self) -> Iterator[ActorCell]:
-        stack = [root for root in (self._application, self._root) if root is not None]
-        while stack:
-            cell = stack.pop()
-            if cell.parent is not None:
-                yield cell
-            if children := cell.children.cells:
-                stack.extend(reversed(children.values()))
+        return walk_subtrees(self.list_top_level_cells())
+
+    def list_top_level_cells(self) -> Iterator[ActorCell]:
+        roots = (root for root in (self._root, self._application) if root is not None)
+        return itertools.chain.from_iterable(root.children.cells.values() for root in roots)
 
     # Callbacks used by ActorCell
 
@@ -195,3 +193,13 @@ class _RootBehavior(Behavior[None]):
     @accept_chance_as_rng
     def __init__(self, plan: Supervision) -> None:
         self.supervision = plan  # type: ignore[misc]  # overrides a ClassVar per instance
+
+
+def walk_subtrees(cells: Iterable[ActorCell]) -> Iterator[ActorCell]:
+    """Yields each cell, followed by its descendants."""
+    stack = list(cells)[::-1]
+    while stack:
+        cell = stack.pop()
+        yield cell
+        if children := cell.children.cells:
+            stack.extend(reversed(children.values()))

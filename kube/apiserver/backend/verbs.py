@@ -186,6 +186,7 @@ class VerbDispatcher:
         self.open_watches[number] = OpenWatch(
             user=ctx.user,
             user_agent="" if ctx.observation is None else ctx.observation.user_agent,
+            addresses=() if ctx.observation is None else ctx.observation.addresses,
             resource=ctx.resource,
             namespace=ctx.namespace,
             name=ctx.name,

@@ -16,6 +16,8 @@ class OpenWatch(Struct, kw_only=True):
 
     user: UserInfo
     user_agent: str
+    addresses: tuple[tuple[str, int], ...]
+    """The server's and the client's end of the TCP connection. An in-process watch has none."""
     resource: Resource
     namespace: str
     name: str

@@ -203,6 +203,7 @@ class ResourceRequestHandler:
         )
         if request.observation is not None:
             request.observation.user_agent = request.header("User-Agent")
+            request.observation.addresses = request.addresses
         stream = WatchStream(frames, self._flusher, self._events.get_or_create_series(*route.resource.gvr))
         try:
             stream.on_watch_started(

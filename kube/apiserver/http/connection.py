@@ -93,6 +93,7 @@ class Connection(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._certificate: bytes | None = None
         self._remote = ""
+        self._addresses: tuple[tuple[str, int], ...] = ()
         self._parser: HttpRequestParser | None = HttpRequestParser(self)
         """The request parser. It is set to None when the connection stops reading requests."""
         self._head_size = 0
@@ -149,6 +150,9 @@ class Connection(asyncio.Protocol):
             self._certificate = tls.getpeercert(binary_form=True)
         peer = transport.get_extra_info("peername")
         self._remote = peer[0] if peer else ""
+        own = transport.get_extra_info("sockname")
+        if own and peer:
+            self._addresses = own[:2], peer[:2]
         self._drained.set()
         self._last_activity = self._loop.time()
         self._idle = self._loop.call_later(IDLE_SECONDS, self._close_if_idle)
@@ -278,6 +282,7 @@ class Connection(asyncio.Protocol):
             upgrade=headers.get("Upgrade", "").lower() if parser.should_upgrade() else "",
             invite=partial(self.write, CONTINUE) if "Expect" in headers else None,
         )
+        request.addresses = self._addresses
         if self._is_http_1_0:
             request.is_http_1_0 = True
         if self._originals:

@@ -84,6 +84,8 @@ class HttpRequest:
     """Maps the decoded (name, value) of each non-UTF-8 header to its original bytes."""
     transcode: Callable[[bytes], bytes] | None = None
     """Converts the JSON response to CBOR. It is None unless the client prefers CBOR."""
+    addresses: tuple[tuple[str, int], ...] = ()
+    """The server's and the client's end of the TCP connection, if they are known."""
     is_http_1_0 = False
     """HTTP/1.0 has no chunked encoding, so a streamed response ends when the connection closes."""
 

@@ -5,8 +5,9 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
+from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.introspection import ActorInfo
-from kube.actors.runtime.system import ActorSystem
+from kube.actors.runtime.system import ActorSystem, walk_subtrees
 from kube.dashboard.control_plane.text import shorten
 
 MAX_ACTORS: Final = 100
@@ -59,58 +60,62 @@ class ActorSampler:
 
     def __init__(self, system: ActorSystem) -> None:
         self._system = system
-        self._previous: dict[str, tuple[int, float, int]] = {}
-        """The handled messages, busy seconds and waiting work of each path."""
 
     def sample(self, seconds: float) -> tuple[ActorGroup, ActorGroup]:
         """Returns the kubelets and all other actors. The previous call was ``seconds`` ago."""
-        previous, current = self._previous, {}
-        described: list[ActorInfo] = []
-        idle_kubelets: list[ActorInfo] = []
-        for cell in self._system.walk_cells():
-            info = cell.info
-            # Describing thousands of idle kubelets would take most of the report's time.
-            if info.kind == _KUBELET and not info.last_failure and not cell.mailbox.awake:
-                before = previous.get(info.path)
-                if before is None or before == (info.handled, info.busy, 0):
-                    current[info.path] = before or (info.handled, info.busy, 0)
-                    idle_kubelets.append(info)
-                    continue
+        cells, idle_capacities = self._separate_idle_kubelets()
+        activities = []
+        for cell in walk_subtrees(cells):
             info = cell.describe()
-            described.append(info)
-            current[info.path] = info.handled, info.busy, info.depth + info.queued
+            activities.append(self._measure_activity(info, cell.reported or (0, 0.0, 0), seconds))
+            cell.reported = info.handled, info.busy, info.depth + info.queued
+        paths = {each.info.path for each in activities}
         for info in reversed(self._system.abandoned):
-            if info.path not in current:
-                described.append(info)
-                current[info.path] = info.handled, info.busy, 0
-        activities = [self._measure_activity(info, seconds) for info in described]
-        self._previous = current
+            if info.path not in paths and info.path[1:] not in self._system.components.cells:
+                paths.add(info.path)
+                activities.append(self._measure_activity(info, (info.handled, info.busy, 0), seconds))
         kubelets = [each for each in activities if each.info.kind == _KUBELET]
         others = [each for each in activities if each.info.kind != _KUBELET]
-        return self._summarize(kubelets, idle_kubelets, MAX_KUBELETS, seconds), self._summarize(
-            others, [], MAX_ACTORS, seconds
+        return (
+            self._summarize(kubelets, idle_capacities, MAX_KUBELETS, seconds),
+            self._summarize(others, [], MAX_ACTORS, seconds),
         )
 
+    def _separate_idle_kubelets(self) -> tuple[list[ActorCell], list[int]]:
+        """Returns the other top-level actors, and the mailbox capacities of the idle kubelets.
+
+        With thousands of kubelets, cache misses dominate the report's time, so this loop touches few objects.
+        """
+        cells, capacities = [], []
+        for cell in self._system.list_top_level_cells():
+            info = cell.info
+            if info.kind == _KUBELET and not info.last_failure and not cell.mailbox.awake:
+                if cell.reported is None:
+                    cell.reported = info.handled, info.busy, 0
+                if cell.reported == (info.handled, info.busy, 0):
+                    capacities.append(info.capacity)
+                    continue
+            cells.append(cell)
+        return cells, capacities
+
     def _summarize(
-        self, activities: list[_Activity], idle: list[ActorInfo], limit: int, seconds: float
+        self, activities: list[_Activity], idle_capacities: list[int], limit: int, seconds: float
     ) -> ActorGroup:
         busiest = nlargest(limit, activities, key=lambda each: (bool(each.problem), each.busy, each.handled))
         listed = {each.info.path for each in busiest}
-        infos = idle + [each.info for each in activities]
         return ActorGroup(
-            count=len(infos),
+            count=len(idle_capacities) + len(activities),
             depth=sum(each.info.depth for each in activities),
-            capacity=sum(info.capacity for info in infos),
+            capacity=sum(idle_capacities) + sum(each.info.capacity for each in activities),
             messages_per_second=round(sum(each.handled for each in activities) / seconds, 1),
             busy=round(sum(each.busy for each in activities), 4),
             restarts=sum(each.info.restarts for each in activities),
             items=[self._build_row(each, seconds) for each in activities if each.info.path in listed],
         )
 
-    def _measure_activity(self, info: ActorInfo, seconds: float) -> _Activity:
-        handled_before, busy_before, waiting_before = self._previous.get(info.path, (0, 0.0, 0))
-        # The counters begin again if a new actor has taken the path.
-        handled = max(0, info.handled - handled_before)
+    def _measure_activity(self, info: ActorInfo, before: tuple[int, float, int], seconds: float) -> _Activity:
+        handled_before, busy_before, waiting_before = before
+        handled = info.handled - handled_before
         busy = max(0.0, min(1.0, (info.busy - busy_before) / seconds))
         is_backlogged = min(waiting_before, info.depth + info.queued) > handled
         problem: Problem = ""

@@ -13,7 +13,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.dashboard.control_plane.actors import ActorGroup, ActorSampler
 from kube.dashboard.control_plane.store import StoreReport, describe_store
-from kube.dashboard.control_plane.watches import Watches, sample_watches
+from kube.dashboard.control_plane.watches import Watches, WatchSampler
 from kube.store.kv import Store
 
 _MIN_INTERVAL_SECONDS: Final = 0.5
@@ -29,7 +29,7 @@ class ThrottledWrites(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):
-    """The dashboard's guide documents all fields."""
+    """All fields are documented in docs/reference/diagnostics.md."""
 
     seconds: float
     requests_per_second: float
@@ -52,6 +52,7 @@ class ControlPlaneReporter:
         self._backend = backend
         self._stopwatch = system.stopwatch
         self._actors = ActorSampler(system)
+        self._watches = WatchSampler(backend.open_watches)
         self._lock = asyncio.Lock()
         self._totals: dict[str, int] = {}
         self._sampled_at = -math.inf
@@ -96,5 +97,5 @@ class ControlPlaneReporter:
             store=store,
             actors=actors,
             kubelets=kubelets,
-            watches=sample_watches(self._backend.open_watches.values(), seconds),
+            watches=self._watches.sample(seconds),
         )

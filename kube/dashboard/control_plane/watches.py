@@ -1,13 +1,16 @@
 """The report's open watches."""
 
-from collections.abc import Collection
+from collections.abc import Mapping
 from heapq import nlargest
+from itertools import islice
+from socket import socket
 from typing import Final
 
 from msgspec import Struct
 
 from kube.apiserver.authentication.interface import APISERVER, CONTROLLER_MANAGER, NODES, SCHEDULER
 from kube.apiserver.backend.watch import OpenWatch
+from kube.dashboard.control_plane.sockets import SocketBacklog, open_sock_diag
 from kube.dashboard.control_plane.text import shorten
 
 MAX_WATCHES: Final = 50
@@ -22,6 +25,7 @@ class WatchRow(Struct, frozen=True, rename="camel"):
     namespace: str
     selector: str
     events_per_second: float
+    unread_bytes: int
     unread_events: int
     revisions_behind: int
     is_behind: bool
@@ -34,47 +38,80 @@ class Watches(Struct, frozen=True, rename="camel"):
     items: list[WatchRow]
 
 
-class _Activity(Struct, frozen=True, gc=False):
-    """What a watch did between two samples."""
+class _Activity(Struct, gc=False):
+    """What a watch did between two samples. It does not refer to the watch, which may close before the next one."""
 
-    position: int
-    watch: OpenWatch
+    number: int
     receiver: str
-    events: int
-    is_behind: bool
+    backlog: SocketBacklog | None
+    events: int = 0
+    is_behind: bool = False
+    is_settled: bool = False
+    """Whether nothing is on its way to the client. If so, its socket is not sampled until the next event."""
 
 
-def sample_watches(watches: Collection[OpenWatch], seconds: float) -> Watches:
-    """Compares the watches with their previous sample, which was taken ``seconds`` ago."""
-    totals = dict.fromkeys((*_RECEIVER_BY_USER.values(), "kubelets", "clients"), 0)
-    activities = []
-    for position, watch in enumerate(watches):
-        events = watch.handle.delivered - watch.reported
-        if not events and watch.unread is None and position >= MAX_WATCHES:
-            continue  # an idle informer, of which a large cluster has thousands
-        watch.reported += events
-        receiver = _classify_receiver(watch)
-        totals[receiver] += events
-        # If more events are unread than have arrived, some have waited since the previous sample.
-        is_behind = len(watch.unread or ()) > events or watch.handle.revisions_behind > 0
-        activities.append(_Activity(position, watch, receiver, events, is_behind))
-    listed = nlargest(
-        MAX_WATCHES, activities, key=lambda each: (each.is_behind, each.events, each.receiver == "clients")
-    )
-    return Watches(
-        count=len(watches),
-        behind=sum(each.is_behind for each in activities),
-        events_per_second={name: round(total / seconds, 1) for name, total in totals.items()},
-        items=[_build_row(each, seconds) for each in sorted(listed, key=lambda each: each.position)],
-    )
+class WatchSampler:
+    """Compares the watches with their previous sample."""
+
+    def __init__(self, watches: Mapping[int, OpenWatch]) -> None:
+        self._watches = watches
+        self._activities: dict[int, _Activity] = {}
+
+    def sample(self, seconds: float) -> Watches:
+        """The previous call was ``seconds`` ago."""
+        # A large cluster has thousands of idle informers, which are needed only to fill the list.
+        chosen = {
+            number: watch
+            for number, watch in self._watches.items()
+            if watch.unread is not None or watch.handle.delivered != watch.reported
+        }
+        chosen.update(islice(self._watches.items(), MAX_WATCHES))
+        totals = dict.fromkeys((*_RECEIVER_BY_USER.values(), "kubelets", "clients"), 0)
+        activities = {}
+        with open_sock_diag() as netlink:
+            for number, watch in chosen.items():
+                activity = self._activities.get(number) or _create_activity(number, watch)
+                _update_activity(activity, watch, netlink)
+                totals[activity.receiver] += activity.events
+                activities[number] = activity
+        self._activities = activities
+        listed = nlargest(
+            MAX_WATCHES,
+            activities.values(),
+            key=lambda each: (each.is_behind, each.events, each.receiver == "clients"),
+        )
+        return Watches(
+            count=len(self._watches),
+            behind=sum(each.is_behind for each in activities.values()),
+            events_per_second={name: round(total / seconds, 1) for name, total in totals.items()},
+            items=[_build_row(each, chosen[each.number], seconds) for each in listed],
+        )
+
+
+def _create_activity(number: int, watch: OpenWatch) -> _Activity:
+    backlog = SocketBacklog(*watch.addresses) if watch.addresses else None
+    return _Activity(number, _classify_receiver(watch), backlog)
+
+
+def _update_activity(activity: _Activity, watch: OpenWatch, netlink: socket | None) -> None:
+    events = watch.handle.delivered - watch.reported
+    watch.reported += events
+    activity.events = events
+    # If more events are unread than have arrived, some have waited since the previous sample.
+    activity.is_behind = len(watch.unread or ()) > events or watch.handle.revisions_behind > 0
+    backlog = activity.backlog
+    if backlog is not None and netlink is not None and (events or not activity.is_settled):
+        backlog.sample(netlink)
+        activity.is_behind |= backlog.is_behind
+        # The latest events may reach the socket only after this sample.
+        activity.is_settled = not (events or watch.unread or backlog.unread)
 
 
 def _classify_receiver(watch: OpenWatch) -> str:
     return "kubelets" if NODES in watch.user.groups else _RECEIVER_BY_USER.get(watch.user.username, "clients")
 
 
-def _build_row(activity: _Activity, seconds: float) -> WatchRow:
-    watch = activity.watch
+def _build_row(activity: _Activity, watch: OpenWatch, seconds: float) -> WatchRow:
     name = f"metadata.name={watch.name}" if watch.name else ""
     selectors = dict.fromkeys((watch.options.label_selector, watch.options.field_selector, name))
     return WatchRow(
@@ -85,6 +122,7 @@ def _build_row(activity: _Activity, seconds: float) -> WatchRow:
         namespace=shorten(watch.namespace),
         selector=shorten(",".join(filter(None, selectors))),
         events_per_second=round(activity.events / seconds, 1),
+        unread_bytes=0 if activity.backlog is None else activity.backlog.unread,
         unread_events=len(watch.unread or ()),
         revisions_behind=watch.handle.revisions_behind,
         is_behind=activity.is_behind,

@@ -21,7 +21,6 @@ const STAGE_BY_PATH = [
   [/^\/controller-manager(\/|$)/, "controllers"],
   [/^\/kubelet-/, "kubelets"],
 ];
-const RECEIVER_ORDER = ["clients", "scheduler", "controllers", "kubelets", "apiServer"];
 const HEALTH_BY_PROBLEM = { slow: "unready", failing: "failing" };
 const HEALTH_BY_ROLE = { leader: "running", follower: "running", stopped: "failing", unknown: "completed" };
 
@@ -33,9 +32,14 @@ const stageOf = ({ path, isApplication }) =>
 const clientOf = ({ user, userAgent }) => userAgent || user.replace(/^system:/, "");
 const healthOfMember = ({ role }) => HEALTH_BY_ROLE[role] ?? "waiting";
 
-function describeLag({ unreadEvents, revisionsBehind }) {
-  const unread = count(unreadEvents, "event");
-  return revisionsBehind ? `${unread} and ${count(revisionsBehind, "revision")}` : unread;
+/** The parts add up: bytes wait in the sockets, events in a queue, and revisions in the store's history. */
+function describeLag({ unreadBytes, unreadEvents, revisionsBehind }) {
+  const parts = [
+    unreadBytes && (unreadBytes < 1000 ? count(unreadBytes, "byte") : `${number(unreadBytes / 1000)} kB`),
+    unreadEvents && count(unreadEvents, "event"),
+    revisionsBehind && count(revisionsBehind, "revision"),
+  ];
+  return new Intl.ListFormat("en-GB").format(parts.filter(Boolean)) || "0";
 }
 
 function describeProblem({ path, problem, state, busy, depth, queued, restarts, lastFailure }) {
@@ -170,19 +174,14 @@ function drawMember(member) {
   return drawRow(healthOfMember(member), id, shown, number(term), number(appliedIndex), number(lag));
 }
 
-function drawWatches({ items }) {
-  const rank = ({ isBehind, receiver }) => (isBehind ? -1 : RECEIVER_ORDER.indexOf(receiver));
-  return items
-    .toSorted((one, other) => rank(one) - rank(other))
-    .map((watch) =>
-      drawRow(
-        watch.isBehind ? "unready" : "running",
-        [clientOf(watch), " ", small(watch.userAgent && watch.user)],
-        [watch.resource, " ", small(`${watch.namespace && `in ${watch.namespace}`} ${watch.selector}`)],
-        number(watch.eventsPerSecond),
-        watch.unreadEvents || watch.revisionsBehind ? describeLag(watch) : "0",
-      ),
-    );
+function drawWatch(watch) {
+  return drawRow(
+    watch.isBehind ? "unready" : "running",
+    [clientOf(watch), " ", small(watch.userAgent && watch.user)],
+    [watch.resource, " ", small(`${watch.namespace && `in ${watch.namespace}`} ${watch.selector}`)],
+    number(watch.eventsPerSecond),
+    describeLag(watch),
+  );
 }
 
 /** Replaces only the children that differ, so that the user can select the text of the others. */
@@ -202,7 +201,7 @@ function draw(report) {
   update("#findings", drawFindings(findings));
   update("#actors tbody", drawActors(report));
   update("#members tbody", report.store.members.map(drawMember));
-  update("#watches tbody", drawWatches(report.watches));
+  update("#watches tbody", report.watches.items.map(drawWatch));
   for (const name of ["actors", "watches"]) {
     const { count: total, items } = report[name];
     update(`#${name} h2`, [small(total > items.length ? `the ${items.length} busiest of ${number(total)}` : "")]);

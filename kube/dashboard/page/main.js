@@ -11,6 +11,8 @@ import { followServices } from "./services.js";
 import { VIEWS } from "./views.js";
 import { VirtualList } from "./virtual_list.js";
 
+const STORED_TAB = "tab";
+
 const element = (id) => document.getElementById(id);
 const search = element("search");
 const picker = element("namespace");
@@ -29,6 +31,7 @@ let polls = new AbortController();
 
 function showTab(name) {
   tab = name;
+  sessionStorage.setItem(STORED_TAB, name);
   for (const [each, button] of Object.entries(tabs)) button.setAttribute("aria-pressed", each === name);
   element("kinds").hidden = name !== "resources";
   element("map").hidden = element("legend").hidden = name !== "map";
@@ -190,8 +193,10 @@ async function showVersion() {
   setText(element("version"), gitVersion);
 }
 
-showTab("pods");
-if (takeToken()) {
+const hasToken = takeToken();
+const lastTab = sessionStorage.getItem(STORED_TAB);
+showTab(hasToken && lastTab in VIEWS ? lastTab : "pods");
+if (hasToken) {
   const onConnection = (isConnected) => say(isConnected ? "live" : "connecting…", isConnected);
   start(plan, onConnection).catch(({ message }) => say(message));
   showVersion().catch(() => {});
