@@ -10,12 +10,16 @@ from kube.simulation.loop import run
 from tests.leftovers import leaving_nothing
 
 
+def list_seeds():
+    return range(int(os.environ.get("MODEL_SEEDS", "10")))
+
+
 def for_each_seed(test):
     """Repeats a test whose first argument is ``rng``. An async one runs on virtual time, and must leave nothing."""
 
     @wraps(test)
     def run_seeds(**fixtures):
-        for seed in range(int(os.environ.get("MODEL_SEEDS", "10"))):
+        for seed in list_seeds():
             try:
                 if inspect.iscoroutinefunction(test):
                     run(leaving_nothing()(test)(random.Random(seed), **fixtures))

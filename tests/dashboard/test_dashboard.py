@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import random
 import re
 import tempfile
 from collections.abc import AsyncIterator
@@ -40,6 +41,7 @@ from kube.base.clock import SystemClock
 from kube.dashboard.server import Dashboard
 from tests.dashboard.browser import Browser, chromium, programs
 from tests.e2e.harness import missing
+from tests.models import list_seeds
 
 HOSTILE = "<img src=x onerror=alert(1)><script>alert(2)</script>"
 ROWS = "[...document.querySelectorAll('#list [role=option]:not([hidden])')].map(row => row.textContent)"
@@ -437,3 +439,61 @@ async def test_a_list_keeps_the_objects_of_all_pages_until_it_has_enough() -> No
         for size, most in product((1, 2, 4), (3, 4, 99)):
             expected = names[: ceil(most / size) * size]
             assert await browser.run(LIST_IN_PAGES, size, most) == [expected, len(expected)]
+
+
+FOLLOW_WATCHES = """
+const [outcomes] = arguments, requests = [], original = setTimeout;
+let now = 0;
+const skipPause = (wake, pause) => { now += pause; wake(); };
+window.fetch = async path => {
+    const query = new URL(path, location).searchParams;
+    requests.push([now, query.get("resourceVersion") ?? "list"]);
+    now += 70;
+    const metadata = { resourceVersion: String(now) };
+    if (!query.has("watch")) return Response.json({ metadata });
+    const outcome = outcomes.shift();
+    if (outcome === "unreachable") throw new TypeError();
+    if (outcome === "event") return Response.json({ type: "ADDED", object: { rows: [{ object: { metadata } }] } });
+    if (outcome === "expired") return Response.json({ type: "ERROR", object: { code: 410 } });
+    return new Response("", { status: outcome });
+};
+return import(new URL("follow.js", location))
+    .then(({ follow }) => {
+        window.setTimeout = skipPause;
+        return follow("pods", { take() {}, keepOnly() {}, connected() {} });
+    })
+    .catch(() => requests)
+    .finally(() => { window.setTimeout = original; });
+"""
+
+
+def predict_requests(outcomes: list[str | int]) -> list[list]:
+    """Returns the millisecond and the resource version of each request. A response takes 70 ms."""
+    requests, now, failures, version = [], 0, 0, None
+    for outcome in outcomes:
+        if version is None:
+            requests.append([now, "list"])
+            now += 70
+            version = now
+        requests.append([now, str(version)])
+        now += 70
+        if outcome == "event":
+            failures, version = 0, now
+        else:
+            now += min(250 * 2**failures, 10_000)
+            failures += 1
+        if outcome in ("expired", 410):
+            version = None
+    return requests
+
+
+@pytest.mark.long
+async def test_the_pause_before_a_watch_reconnects_doubles_until_an_event_arrives() -> None:
+    async with Cluster(**STILL) as cluster, serving(cluster) as page, browsing() as browser:
+        await browser.open(page.link.partition("#")[0])  # without a token, the page itself sends no request
+        for seed in list_seeds():
+            outcomes = [
+                *random.Random(seed).choices(["event", "unreachable", "expired", 410, 503], k=30),
+                401,
+            ]
+            assert await browser.run(FOLLOW_WATCHES, outcomes) == predict_requests(outcomes), f"seed {seed}"

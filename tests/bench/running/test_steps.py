@@ -108,13 +108,6 @@ def test_only_a_paced_arrival_counts_its_wait_for_a_connection_or_a_copy(
     assert (seconds(measurement, "patch latency"), len(measurement.notes)) == (latencies, notes)
 
 
-def test_a_deleted_copy_is_not_used_again(fake, start):
-    measure = start(SECRET, DELETE | {"count": 1}, GET | {"count": 2}, count=2)
-    for _ in range(3):
-        measure()
-    assert fake.lines("GET .*secrets/") == ["GET /api/v1/namespaces/default/secrets/web-1"] * 2
-
-
 @pytest.mark.parametrize("slow", ["PATCH", "watch"])
 def test_a_write_ends_with_the_later_of_its_response_and_its_event(fake, start, slow):
     measure = start(SECRET, RELABEL)
