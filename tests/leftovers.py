@@ -7,9 +7,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from kube.api.resources.builtin import EVENT_TTL
+from kube.apiserver.storage.lease_manager import REUSE_SECONDS
 from kube.simulation.loop import VirtualTimeLoop
 
 _CHILDREN = Path("/proc/thread-self/children")
+_EVENT_LEASE_SECONDS = EVENT_TTL + REUSE_SECONDS
+"""The leases of Events must outlast the API server, because revoking one would delete its Events."""
 _SHORT_TIMER_SECONDS = 0.25
 """On real time, such a timer may run out, because the machine's speed decides whether it is still pending."""
 _PAUSES = (0,) * 20 + (0.01,) * 1000
@@ -70,7 +74,17 @@ def _find_timers():
     return {timer for timer in timers if not timer.cancelled()}
 
 
-def assert_no_watches(store):
-    """Call this before the store closes, which ends all watches."""
+def assert_store_released(store, *, leaves_leases=False):
+    """Fails if a watch or lease remains. Call this before the store closes, which ends all watches."""
     count = len(store.front.subscriptions)
     assert not count, f"left behind: {count} watches of the store"
+    if not leaves_leases:
+        assert_no_leases(store)
+
+
+def assert_no_leases(store):
+    """Reads the most advanced member directly, because a test may end without a quorum."""
+    if members := store.front.running_members:
+        lessor = max(members, key=lambda member: member.applied_index).machine.lessor
+        left = [lease for lease in map(lessor.get, lessor.ids()) if lease.ttl != _EVENT_LEASE_SECONDS]
+        assert not left, f"left behind: {left}. Revoke each lease, or opt out with leaves_leases"

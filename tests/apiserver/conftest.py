@@ -32,7 +32,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.clock import FakeClock
-from tests.leftovers import assert_no_watches, leaving_nothing
+from tests.leftovers import assert_store_released, leaving_nothing
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 
@@ -65,14 +65,14 @@ class Sink:
 
 
 @pytest.fixture
-async def store() -> AsyncIterator[LocalStore]:
+async def store(request: pytest.FixtureRequest) -> AsyncIterator[LocalStore]:
     """One member, with the host's clock."""
     clock = SystemClock()
     async with leaving_nothing(), ActorSystem(clock=clock, rng=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
         await start_store_member_actors(system, store)
         yield store
-        assert_no_watches(store)
+        assert_store_released(store, leaves_leases="leaves_leases" in request.keywords)
         await store.aclose()
 
 

@@ -16,7 +16,7 @@ from kube.simulation.loop import run
 from kube.store.administration import Alarm, AlarmType
 from kube.store.config import StoreConfig
 from tests.client.memory_api import MemoryApi
-from tests.leftovers import assert_no_watches, leaving_nothing
+from tests.leftovers import assert_store_released, leaving_nothing
 
 EPOCH = 1_700_000_000.0
 NO_SPACE = Alarm(1, AlarmType.NOSPACE)
@@ -31,15 +31,13 @@ def on_virtual_time(test):
 
 
 @asynccontextmanager
-async def open_virtual_store(*, checks_leases=False):
-    """By default, leases may remain, because those of events and of crashed control planes are left to expire."""
+async def open_virtual_store(*, leaves_leases=False):
+    """Pass ``leaves_leases`` if the test leaves a lease to expire, as a killed control plane does."""
     async with AsyncExitStack() as parts, ActorSystem(clock=LoopClock(EPOCH)) as system:
         store = await create_store(system, StoreConfig(replicas=1), None, system.rng, parts)
         await start_store_member_actors(system, store)
         yield store
-        assert_no_watches(store)
-        if checks_leases:
-            assert not await store.leases(), "left behind: leases of the store"
+        assert_store_released(store, leaves_leases=leaves_leases)
 
 
 def build(kind, name, meta=None, **fields):

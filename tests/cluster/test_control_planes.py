@@ -48,7 +48,7 @@ async def put_nodes(store, *names):
 
 @on_virtual_time
 async def test_a_stopped_control_plane_keeps_only_the_nodes_that_exist():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         first, empty = await register(store, "first", nodes=2), await register(store, "empty")
         await first.claim_nodes(["kept", "deleted"])
         await first.mark_node_idle("deleted")
@@ -63,7 +63,7 @@ async def test_a_stopped_control_plane_keeps_only_the_nodes_that_exist():
 
 @on_virtual_time
 async def test_a_restart_inherits_its_nodes_at_once_and_can_add_more():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         old = await register(store, "old", "here")
         await old.claim_nodes(["added"])
         await put_nodes(store, "added")
@@ -82,7 +82,7 @@ async def test_a_restart_inherits_its_nodes_at_once_and_can_add_more():
 @on_virtual_time
 async def test_a_control_plane_that_renews_its_lease_keeps_its_place_and_its_running_nodes():
     async with (
-        open_virtual_store() as store,
+        open_virtual_store(leaves_leases=True) as store,
         aclosing(KeepAliveLeaseSession(store, LoopClock(EPOCH))) as session,
     ):
         await session.start()
@@ -99,7 +99,7 @@ async def test_a_control_plane_that_renews_its_lease_keeps_its_place_and_its_run
 
 @on_virtual_time
 async def test_a_stopped_directory_keeps_a_node_until_that_is_deleted():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         first, second = await register(store, "directory:a"), await register(store, "second")
         await put_nodes(store, "node-0")
         await first.mark_stopped()
@@ -113,7 +113,7 @@ async def test_a_stopped_directory_keeps_a_node_until_that_is_deleted():
 @on_virtual_time
 async def test_a_copy_of_a_directory_is_refused_without_waiting_for_the_lease(runs):
     first, second = ("same", "same") if runs == "in this process" else (unique_process_id(), "other")
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         await register(store, "first", "directory:a", process=first)
         with pytest.raises(ConfigurationError, match="a copy of this data directory"):
             await register(store, "second", "directory:a", process=second)
@@ -136,7 +136,7 @@ async def test_only_a_suspended_process_is_present_without_a_lease(place, is_sam
 
 @on_virtual_time
 async def test_the_only_user_of_a_store_waits_for_no_lease_and_may_take_any_node():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         await register(store, "old", IN_STORE_PROCESS)
         await register(store, "directory:a")
         await put_nodes(store, "node-1")
@@ -151,7 +151,7 @@ async def test_the_only_user_of_a_store_waits_for_no_lease_and_may_take_any_node
 
 @on_virtual_time
 async def test_a_replaced_control_plane_that_returns_does_not_hide_its_successor():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         old = await register(store, "old", "here")
         new = await register(store, "new", "here")
         await old.mark_stopped()
@@ -166,7 +166,7 @@ async def test_a_replaced_control_plane_that_returns_does_not_hide_its_successor
 )
 @on_virtual_time
 async def test_only_a_used_directory_inherits_by_its_location(former_place, location, predecessors):
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         await register(store, "directory:a", location="same")
         new = await register(store, "directory:b", former_place=former_place, location=location)
         assert new.own.predecessors == predecessors
@@ -175,7 +175,7 @@ async def test_only_a_used_directory_inherits_by_its_location(former_place, loca
 @pytest.mark.parametrize("place", ["known", IN_STORE_PROCESS, "unknown"])
 @on_virtual_time
 async def test_a_full_store_refuses_only_a_new_control_plane(place):
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         await register(store, "old", "known")
         await store.raise_alarm(NO_SPACE)
         with pytest.raises(NoSpaceError) if place == "unknown" else nullcontext():
@@ -219,7 +219,7 @@ async def test_an_added_node_leaves_its_address_to_a_configured_one():
 @pytest.mark.parametrize(("names", "keys"), [([], []), (["free"], [CONTROL_PLANES_KEY])])
 @on_virtual_time
 async def test_an_undisputed_claim_reads_at_most_the_registry(names, keys):
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         await register(store, "peer", f"{DIRECTORY_PLACE_PREFIX}1")
         own = Registration(
             identity="own", configs=(), owns_store=False, registry=await register(store, "own")

@@ -48,7 +48,7 @@ async def test_a_peer_is_retired_once_when_it_has_stopped_and_the_last_one_leave
 @on_virtual_time
 async def test_a_node_that_is_taken_back_while_another_one_stops_keeps_running():
     running = {"node-0", "node-1"}
-    async with open_virtual_store() as store, TaskOwner("test") as tasks:
+    async with open_virtual_store(leaves_leases=True) as store, TaskOwner("test") as tasks:
         own, peer = await register(store, "own", nodes=0), await register(store, "peer", nodes=2)
         await peer.mark_node_idle("node-1")
 

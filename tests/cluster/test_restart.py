@@ -50,7 +50,7 @@ def build_webhooks(record=None):
 
 
 async def restart(client, *, starting=("own",), without="", foreign=(), evicted=(), **fields):
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=bool(foreign)) as store:
         if foreign:
             await (await register(store, "peer")).claim_nodes(foreign)
             fields["registry"] = await register(store, "new")

@@ -46,7 +46,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.initializers import INITIALIZERS
 from kube.simulation.loop import run
 from kube.store.local import LocalStore, StoreConfig
-from tests.leftovers import assert_no_watches, leaving_nothing
+from tests.leftovers import assert_store_released, leaving_nothing
 
 sys.path.append(str(Path(__file__).parent))
 
@@ -211,5 +211,5 @@ async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
         await transport.aclose()
         await verbs.aclose()
         await factory.aclose()
-        assert_no_watches(store)
+        assert_store_released(store)
         await store.aclose()

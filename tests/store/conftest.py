@@ -5,6 +5,7 @@ not move by itself.
 import asyncio
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick
 from tests.clock import FakeClock
-from tests.leftovers import leaving_nothing
+from tests.leftovers import assert_no_leases, leaving_nothing
 
 
 class Cluster:
@@ -91,7 +92,7 @@ class Cluster:
 
 
 @pytest.fixture
-async def cluster() -> AsyncIterator[Callable[..., Awaitable[Cluster]]]:
+async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Callable[..., Awaitable[Cluster]]]:
     made: list[Cluster] = []
 
     async def make(replicas: int = 3, **config: Any) -> Cluster:
@@ -103,4 +104,6 @@ async def cluster() -> AsyncIterator[Callable[..., Awaitable[Cluster]]]:
     async with leaving_nothing():
         yield make
         for each in made:
-            await each.store.aclose()
+            async with aclosing(each.store):
+                if "leaves_leases" not in request.keywords:
+                    assert_no_leases(each.store)

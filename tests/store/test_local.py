@@ -67,6 +67,7 @@ async def test_reads_see_what_was_written(any_size: Any) -> None:
     assert await store.current_revision() == 4
 
 
+@pytest.mark.leaves_leases
 async def test_a_generated_id_never_belongs_to_another_lease(cluster: Make) -> None:
     """A store that restarts with the same seed generates the IDs again that leases on its disk already
     have.

@@ -49,6 +49,7 @@ async def test_the_keys_of_an_expired_lease_are_deleted(any_size: Any) -> None:
     assert await store.current_revision() == 5
 
 
+@pytest.mark.leaves_leases
 async def test_a_lease_is_granted_for_an_election_at_least(cluster: Make) -> None:
     store = (await cluster(3, tick=0.1)).store
     assert [(await store.grant(ttl)).ttl for ttl in (-1, 0, 1, 2, 3)] == [2, 2, 2, 2, 3]

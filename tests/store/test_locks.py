@@ -22,7 +22,7 @@ def fail_with(error, delay=0):
 
 @on_virtual_time
 async def test_a_waiter_that_joins_again_writes_only_a_new_value_and_notices_the_loss_of_its_key():
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=True) as store:
         queue, lease = LockWaiterQueue(store, b"job"), (await store.grant(60)).id
         for value in (b"old", None, b"old", b"new"):
             waiter = await queue.enqueue(lease, value)
@@ -37,7 +37,7 @@ async def test_a_waiter_that_joins_again_writes_only_a_new_value_and_notices_the
 @pytest.mark.parametrize("expires", [True, False])
 @on_virtual_time
 async def test_waiting_for_a_key_that_never_expires_warns(expires, caplog):
-    async with open_virtual_store() as store:
+    async with open_virtual_store(leaves_leases=expires) as store:
         await store.put(b"job/1", b"", (await store.grant(60)).id if expires else 0)
         with pytest.raises(TimeoutError):
             async with store.lock("job", timeout=1):
@@ -50,7 +50,7 @@ async def test_waiting_for_a_key_that_never_expires_warns(expires, caplog):
 async def test_an_unanswered_request_is_repeated_until_the_timeout_unless_the_store_has_stopped(
     error, seconds
 ):
-    async with open_virtual_store(checks_leases=True) as store, asyncio.timeout(60):
+    async with open_virtual_store() as store, asyncio.timeout(60):
         store.grant = fail_with(error)
         began = asyncio.get_running_loop().time()
         with pytest.raises(error):
@@ -61,7 +61,7 @@ async def test_an_unanswered_request_is_repeated_until_the_timeout_unless_the_st
 
 @on_virtual_time
 async def test_a_grant_that_fails_after_a_cancellation_does_not_replace_that():
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         store.grant = fail_with(NoLeaderError, 2)
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(1), store.lease():
@@ -77,7 +77,7 @@ async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
             for _ in range(iterations):
                 await asyncio.sleep(0)
 
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         for iterations in range(12):
             with pytest.raises(LockLostError):
                 await hold(iterations)
@@ -86,7 +86,7 @@ async def test_a_block_may_end_at_any_moment_of_the_loss_of_its_lock(caplog):
 
 @on_virtual_time
 async def test_a_program_that_cancels_all_other_tasks_can_finish_its_block():
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         before = asyncio.all_tasks()
         async with store.lease() as lease:
             await asyncio.sleep(1)
@@ -99,7 +99,7 @@ async def test_a_program_that_cancels_all_other_tasks_can_finish_its_block():
 
 @on_virtual_time
 async def test_a_cancelled_grant_keeps_the_reason_of_its_cancellation():
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         store.grant = fail_with(asyncio.CancelledError("the program ends"))
         with pytest.raises(asyncio.CancelledError, match="the program ends"):
             async with store.lease():
@@ -115,7 +115,7 @@ async def test_each_lock_goes_to_its_waiters_in_order_unless_they_have_given_up(
         except TimeoutError:
             return None
 
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         store.keep_alive = respond_late(store.keep_alive, rng.random)
         free_at, tasks, expected = {"a": 0, "ab": 0}, [], []
         for name in rng.choices(list(free_at), k=10):
@@ -140,7 +140,7 @@ async def test_a_holder_stops_nine_tenths_of_the_ttl_after_it_sent_its_last_succ
         return await respond_late(request, lambda: rng.uniform(1, 4))(*arguments)
 
     sent, successes, failure_delay = [], rng.randint(1, 3), rng.choice([0, 60])
-    async with open_virtual_store(checks_leases=True) as store:
+    async with open_virtual_store() as store:
         store.grant, store.keep_alive = partial(send, store.grant), partial(send, store.keep_alive)
         with pytest.raises(LeaseLostError, match="could not be renewed"):
             async with store.lease(10):

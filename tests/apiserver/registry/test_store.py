@@ -411,6 +411,7 @@ class TestAllocate:
         assert resource.strategy.log == ["take 0", "give back 0", "take 2"]
 
 
+@pytest.mark.leaves_leases
 async def test_objects_with_a_ttl_get_a_lease_with_each_write(server, store, ctx, config_map):
     registry = server.install("configmaps", ttl=60)
     made = (await registry.create(ctx, config_map())).object

@@ -55,6 +55,7 @@ class TestCreate:
             entry = await etcd3.create(key("a"), config_map("a"))
         assert entry.cause is cause
 
+    @pytest.mark.leaves_leases
     async def test_an_object_with_a_ttl_has_a_lease(self, etcd3, store, key, config_map):
         await etcd3.create(key("a"), config_map("a"), ttl=60)
         kv = (await store.range(key("a"))).kvs[0]

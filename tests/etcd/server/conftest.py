@@ -25,7 +25,7 @@ from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from tests.e2e.harness import REPOSITORY, missing
-from tests.leftovers import assert_no_watches, leaving_nothing
+from tests.leftovers import assert_store_released, leaving_nothing
 
 
 @dataclass
@@ -42,7 +42,7 @@ Serve = Callable[..., Awaitable[Serving]]
 
 
 @pytest.fixture
-async def serve() -> AsyncIterator[Serve]:
+async def serve(request: pytest.FixtureRequest) -> AsyncIterator[Serve]:
     """Starts a store and serves it. The fixture closes everything after the test."""
     async with leaving_nothing(), AsyncExitStack() as parts:
 
@@ -57,7 +57,7 @@ async def serve() -> AsyncIterator[Serve]:
             system = ActorSystem(clock=guard, rng=SeededRandom(1))
             parts.push_async_callback(system.stop)
             await start_store_member_actors(system, local)
-            parts.callback(assert_no_watches, local)
+            parts.callback(assert_store_released, local, leaves_leases="leaves_leases" in request.keywords)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))
             host, port = await server.listen("127.0.0.1", 0, tls)
             return Serving(local, server, f"{host}:{port}", system)

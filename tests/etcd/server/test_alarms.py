@@ -99,6 +99,7 @@ async def test_one_alarm_of_one_member_is_disarmed_and_none_of_no_type(
 
 @pytest.mark.parametrize("alarm", [AlarmType.NOSPACE, AlarmType.CORRUPT])
 @pytest.mark.parametrize("version", [DEBIAN, DISTRO])
+@pytest.mark.leaves_leases
 async def test_the_calls_that_an_alarm_refuses(
     version: str, alarm: AlarmType, serving: Serving, tmp_path: Path
 ) -> None:

@@ -52,6 +52,7 @@ def fill(chance: random.Random, message: Any, depth: int = 0) -> Any:
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.leaves_leases
 async def test_any_request(serving: Serving, caller: Caller, seed: int) -> None:
     chance = random.Random(seed)
     unary = [

@@ -97,6 +97,7 @@ async def history(serve: Serve) -> tuple[Any, int]:
 
 
 @pytest.mark.long
+@pytest.mark.leaves_leases
 async def test_what_this_store_saves_becomes_an_etcd_and_comes_back(
     serve: Serve, etcdctl_version: str, tmp_path: Path, started: list[Server]
 ) -> None:
@@ -256,6 +257,7 @@ async def test_an_etcd_that_asks_who_one_is_is_not_opened_by_mistake(
     assert stored(store, 1).kv.live[b"k"].value == b"v"
 
 
+@pytest.mark.leaves_leases
 async def test_etcds_tool_rewrites_it(serve: Serve, tmp_path: Path) -> None:
     """Defragmentation reads every bucket and writes a new database with bbolt."""
     serving, _ = await history(serve)

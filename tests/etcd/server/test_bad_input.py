@@ -189,6 +189,7 @@ async def test_compressed_messages_are_refused(caller: Caller, refused: Refused)
     assert "Decompressor is not installed" in words
 
 
+@pytest.mark.leaves_leases
 async def test_a_deadline_is_kept_by_the_server(serve: Serve, refused: Refused) -> None:
     """The call waits for a lock that another client has."""
     serving = await serve()

@@ -50,6 +50,7 @@ async def test_aetcd_watches(client: aetcd.Client) -> None:
     assert seen == [("PUT", b"k/0"), ("PUT", b"k/1"), ("PUT", b"k/2"), ("DELETE", b"k/0")]
 
 
+@pytest.mark.leaves_leases
 async def test_aetcd_locks(client: aetcd.Client) -> None:
     async with client:
         async with client.lock(b"door", ttl=60) as lock:

@@ -78,6 +78,7 @@ async def test_watch_runs_a_command(serving: Serving, etcdctl: Etcdctl) -> None:
         assert "ETCD_WATCH_REVISION=2" in text
 
 
+@pytest.mark.leaves_leases
 async def test_lease_keep_alive(serving: Serving, etcdctl: Etcdctl) -> None:
     lease = (await serving.store.grant(2)).id
     async with running(etcdctl, "lease", "keep-alive", f"{lease:x}") as process:
@@ -85,6 +86,7 @@ async def test_lease_keep_alive(serving: Serving, etcdctl: Etcdctl) -> None:
             assert await line(process) == f"lease {lease:x} keepalived with TTL(2)"
 
 
+@pytest.mark.leaves_leases
 async def test_lock_waits_for_the_holder(serving: Serving, etcdctl: Etcdctl) -> None:
     async with running(etcdctl, "lock", "door") as first:
         held = await line(first)
@@ -99,11 +101,13 @@ async def test_lock_waits_for_the_holder(serving: Serving, etcdctl: Etcdctl) -> 
             assert re.fullmatch(r"door/[0-9a-f]+", taken)
 
 
+@pytest.mark.leaves_leases
 async def test_lock_around_a_command(etcdctl: Etcdctl) -> None:
     answer = await etcdctl("lock", "door", "echo", "held")
     assert (answer.code, answer.out.strip()) == (0, "held")
 
 
+@pytest.mark.leaves_leases
 async def test_elect_and_listen(etcdctl: Etcdctl) -> None:
     async with running(etcdctl, "elect", "chief", "alice") as candidate:
         key, value = await lines(candidate, 2)
@@ -182,6 +186,7 @@ async def test_check_perf(serve: Serve, etcdctl_version: str) -> None:
     assert (answer.code, answer.out.count("PASS")) == (0, 4), answer
 
 
+@pytest.mark.leaves_leases
 async def test_the_librarys_locks_and_elections_interoperate(serving: Serving, etcdctl: Etcdctl) -> None:
     store = serving.store
     async with running(etcdctl, "lock", "door") as holder:

@@ -321,6 +321,7 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     writer.transport.abort()
 
 
+@pytest.mark.leaves_leases
 async def test_calls_that_run_may_end_when_the_server_closes(serving: Serving, caller: Caller) -> None:
     held = await caller("/v3lockpb.Lock/Lock", messages.LockRequest(name=b"l"))
     waiting = caller("/v3lockpb.Lock/Lock", messages.LockRequest(name=b"l"))

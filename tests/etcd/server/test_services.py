@@ -22,6 +22,7 @@ def election(method: str) -> str:
     return f"/v3electionpb.Election/{method}"
 
 
+@pytest.mark.leaves_leases
 async def test_every_response_has_a_header(serving: Serving, caller: Caller) -> None:
     await serving.store.put(b"k", b"v")
     calls = {
@@ -84,6 +85,7 @@ async def test_a_long_range_is_complete(serving: Serving) -> None:
         assert (response.count, response.more, response.header.revision) == (5_000, True, 51)
 
 
+@pytest.mark.leaves_leases
 async def test_keep_alive_goes_on_past_a_lease_that_is_gone(serving: Serving, caller: Caller) -> None:
     await serving.store.grant(60, 5)
     call = caller("Lease/LeaseKeepAlive", None)
@@ -97,6 +99,7 @@ async def test_keep_alive_goes_on_past_a_lease_that_is_gone(serving: Serving, ca
     assert await call.read() == grpc.aio.EOF
 
 
+@pytest.mark.leaves_leases
 async def test_time_to_live(serving: Serving, caller: Caller) -> None:
     await serving.store.grant(60, 5)
     await serving.store.put(b"a", b"", 5)
@@ -175,6 +178,7 @@ async def queued(serving: Serving, name: bytes, count: int) -> None:
     watch.cancel()
 
 
+@pytest.mark.leaves_leases
 async def test_clients_get_a_lock_in_order(serving: Serving, caller: Caller) -> None:
     first = await caller(LOCK, messages.LockRequest(name=b"l"))
     assert first.key.startswith(b"l/")
@@ -190,12 +194,14 @@ async def test_clients_get_a_lock_in_order(serving: Serving, caller: Caller) -> 
     assert len({first.key, second.key, third.key}) == 3
 
 
+@pytest.mark.leaves_leases
 async def test_a_lock_of_the_same_lease_is_held_already(serving: Serving, caller: Caller) -> None:
     await serving.store.grant(60, 5)
     keys = [(await caller(LOCK, messages.LockRequest(name=b"l", lease=5))).key for _ in range(2)]
     assert keys == [b"l/5", b"l/5"]
 
 
+@pytest.mark.leaves_leases
 async def test_a_lock_whose_lease_ends_while_it_waits_is_lost(serving: Serving, caller: Caller) -> None:
     held = await caller(LOCK, messages.LockRequest(name=b"l"))
     await serving.store.grant(60, 5)
@@ -207,6 +213,7 @@ async def test_a_lock_whose_lease_ends_while_it_waits_is_lost(serving: Serving, 
         await waiting
 
 
+@pytest.mark.leaves_leases
 async def test_a_cancelled_call_leaves_the_queue(serving: Serving, caller: Caller) -> None:
     await caller(LOCK, messages.LockRequest(name=b"l"))
     waiting = caller(LOCK, messages.LockRequest(name=b"l"))
@@ -215,6 +222,7 @@ async def test_a_cancelled_call_leaves_the_queue(serving: Serving, caller: Calle
     await queued(serving, b"l", 1)
 
 
+@pytest.mark.leaves_leases
 async def test_an_election(serving: Serving, caller: Caller) -> None:
     with pytest.raises(grpc.aio.AioRpcError, match="election: no leader"):
         await caller(election("Leader"), messages.LeaderRequest(name=b"e"))

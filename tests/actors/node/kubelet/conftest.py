@@ -40,7 +40,7 @@ from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
 from tests.clock import FakeClock
-from tests.leftovers import assert_no_watches, leaving_nothing
+from tests.leftovers import assert_store_released, leaving_nothing
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
 
@@ -171,7 +171,7 @@ async def client() -> AsyncIterator[Client]:
         await client.aclose()
         await verbs.aclose()
         await factory.aclose()
-        assert_no_watches(store)
+        assert_store_released(store)
         await store.aclose()
 
 
