@@ -29,7 +29,7 @@ INTERNAL: dict[str, set[str] | EllipsisType] = {
         "stop_application",
         "on_actor_stopped",
         "on_root_failed",
-        "list_top_level_cells",
+        "list_application_cells",
         "walk_cells",
     },
     "BlockingClient": {"__init__"},

@@ -20,6 +20,7 @@ from kube.actors.controller import ControllerActor
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ComponentStatus, ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.dashboard.control_plane.actors import ActorSampler
 from tests.dashboard.test_dashboard import LOCAL, STILL, pod
 from tests.e2e.harness import REPOSITORY
 from tests.platforms.home import home_variables
@@ -151,6 +152,16 @@ async def test_kubelets_are_summed_up_and_the_active_ones_listed() -> None:
             kubelets = (await read_report(cluster, lambda report: report["kubelets"]["items"]))["kubelets"]
             assert (kubelets["count"], kubelets["capacity"]) == (8, 8 * 256)
             assert f"/kubelet-{node}" in [each["path"] for each in kubelets["items"]]
+
+
+async def test_many_kubelets_are_sampled_less_often_and_their_rate_covers_that_period(monkeypatch) -> None:
+    monkeypatch.setattr("kube.dashboard.control_plane.actors._KUBELETS_PER_SECOND", 1)
+    async with Cluster(nodes=3) as cluster:
+        sampler, rates = ActorSampler(cluster.system), []
+        for _ in range(7):
+            rates.append(sampler.sample_kubelets(1, may_reuse=True).messages_per_second)
+            cluster.system.components.cells["kubelet-node-1"].info.handled += len(rates)
+        assert rates == [0, 0, 0, 2, 2, 2, 5]
 
 
 async def test_a_controller_whose_keys_wait_in_its_work_queue_is_slow() -> None:

@@ -2,11 +2,12 @@
 
 import socket
 from contextlib import contextmanager, suppress
+from unittest.mock import Mock
 
 import pytest
 
 from kube.dashboard.control_plane import sockets
-from kube.dashboard.control_plane.sockets import SocketBacklog, open_sock_diag
+from kube.dashboard.control_plane.sockets import SocketBacklog, sample_backlogs
 from tests.models import for_each_seed
 from tests.platforms import needs
 
@@ -20,12 +21,11 @@ def open_connection(host="127.0.0.1"):
         listener.listen()
         with socket.create_connection(listener.getsockname()[:2]) as client, listener.accept()[0] as server:
             server.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            yield server, client, SocketBacklog(server.getsockname(), server.getpeername())
+            yield server, client, SocketBacklog(server.getsockname()[:2], server.getpeername()[:2])
 
 
 def sample(backlog):
-    with open_sock_diag() as netlink:
-        backlog.sample(netlink)
+    sample_backlogs([backlog])
     return backlog.unread, backlog.is_behind
 
 
@@ -43,10 +43,20 @@ def test_a_client_is_behind_only_if_the_same_bytes_wait_at_two_samples(rng, host
     assert sample(backlog) == (0, False)
 
 
+def test_only_a_client_with_unread_bytes_is_looked_up_by_itself(monkeypatch):
+    measure = Mock(wraps=sockets._measure_backlog)
+    monkeypatch.setattr(sockets, "_measure_backlog", measure)
+    with open_connection() as (server, client, stalled), open_connection() as (_, _, reading):
+        server.send(b"event")
+        client.recv(1, socket.MSG_PEEK)
+        sample_backlogs([reading, stalled])
+    assert (reading.unread, stalled.unread, measure.call_count) == (0, 5, 1)
+
+
 def test_a_client_whose_socket_is_not_visible_is_behind_when_its_buffer_is_full():
     with open_connection() as (server, _, backlog):
         # As for a remote client, no connection matches. The listener on that port must not be taken for one.
-        backlog._client_request = sockets._encode_request(server.getsockname(), server.getsockname())
+        backlog.client_id = SocketBacklog(server.getsockname(), server.getsockname()).client_id
         server.send(b"event")
         assert [sample(backlog), sample(backlog)] == [(0, False)] * 2
         with suppress(BlockingIOError):

@@ -165,11 +165,12 @@ class ActorSystem:
         return next((cell for cell in self.walk_cells() if cell.path == path), None)
 
     def walk_cells(self) -> Iterator[ActorCell]:
-        return walk_subtrees(self.list_top_level_cells())
+        components = () if self._root is None else self._root.children.cells.values()
+        return walk_subtrees([*components, *self.list_application_cells()])
 
-    def list_top_level_cells(self) -> Iterator[ActorCell]:
-        roots = (root for root in (self._root, self._application) if root is not None)
-        return itertools.chain.from_iterable(root.children.cells.values() for root in roots)
+    def list_application_cells(self) -> list[ActorCell]:
+        """Returns the host program's top-level actors."""
+        return [] if self._application is None else list(self._application.children.cells.values())
 
     # Callbacks used by ActorCell
 

@@ -12,7 +12,9 @@ from kube.dashboard.control_plane.text import shorten
 
 MAX_ACTORS: Final = 100
 MAX_KUBELETS: Final = 5
-_KUBELET: Final = "Kubelet"
+_KUBELET_PREFIX: Final = "kubelet-"
+_KUBELETS_PER_SECOND: Final = 1000
+"""A larger cluster's kubelets are sampled less often than its other actors, which limits their cost."""
 _SLOW_BUSY_FRACTION: Final = 0.8
 _RECENT_FAILURE_SECONDS: Final = 60.0
 
@@ -60,43 +62,49 @@ class ActorSampler:
 
     def __init__(self, system: ActorSystem) -> None:
         self._system = system
+        self._kubelets: ActorGroup | None = None
+        self._kubelets_age = 0.0
 
-    def sample(self, seconds: float) -> tuple[ActorGroup, ActorGroup]:
-        """Returns the kubelets and all other actors. The previous call was ``seconds`` ago."""
-        cells, idle_capacities = self._separate_idle_kubelets()
-        activities = []
-        for cell in walk_subtrees(cells):
-            info = cell.describe()
-            activities.append(self._measure_activity(info, cell.reported or (0, 0.0, 0), seconds))
-            cell.reported = info.handled, info.busy, info.depth + info.queued
+    def sample_actors(self, seconds: float) -> ActorGroup:
+        """Returns all actors but the kubelets. The previous call was ``seconds`` ago."""
+        components = self._system.components.cells
+        cells = [components[name] for name in components if not name.startswith(_KUBELET_PREFIX)]
+        cells += self._system.list_application_cells()
+        activities = [self._sample_cell(cell, seconds) for cell in walk_subtrees(cells)]
         paths = {each.info.path for each in activities}
         for info in reversed(self._system.abandoned):
-            if info.path not in paths and info.path[1:] not in self._system.components.cells:
+            if info.path not in paths and info.path[1:] not in components:
                 paths.add(info.path)
                 activities.append(self._measure_activity(info, (info.handled, info.busy, 0), seconds))
-        kubelets = [each for each in activities if each.info.kind == _KUBELET]
-        others = [each for each in activities if each.info.kind != _KUBELET]
-        return (
-            self._summarize(kubelets, idle_capacities, MAX_KUBELETS, seconds),
-            self._summarize(others, [], MAX_ACTORS, seconds),
-        )
+        return self._summarize(activities, [], MAX_ACTORS, seconds)
 
-    def _separate_idle_kubelets(self) -> tuple[list[ActorCell], list[int]]:
-        """Returns the other top-level actors, and the mailbox capacities of the idle kubelets.
-
-        With thousands of kubelets, cache misses dominate the report's time, so this loop touches few objects.
-        """
-        cells, capacities = [], []
-        for cell in self._system.list_top_level_cells():
+    def sample_kubelets(self, seconds: float, *, may_reuse: bool) -> ActorGroup:
+        """The previous call was ``seconds`` ago."""
+        self._kubelets_age += seconds
+        age = self._kubelets_age
+        if may_reuse and self._kubelets and age < self._kubelets.count / _KUBELETS_PER_SECOND:
+            return self._kubelets
+        activities, idle_capacities = [], []
+        for name, cell in self._system.components.cells.items():
+            if not name.startswith(_KUBELET_PREFIX):
+                continue
             info = cell.info
-            if info.kind == _KUBELET and not info.last_failure and not cell.mailbox.awake:
-                if cell.reported is None:
-                    cell.reported = info.handled, info.busy, 0
-                if cell.reported == (info.handled, info.busy, 0):
-                    capacities.append(info.capacity)
-                    continue
-            cells.append(cell)
-        return cells, capacities
+            idle = info.handled, info.busy, 0
+            cell.reported = cell.reported or idle
+            # Describing thousands of idle kubelets would take most of the report's time.
+            if cell.reported == idle and not info.last_failure and not cell.mailbox.awake:
+                idle_capacities.append(info.capacity)
+            else:
+                activities.append(self._sample_cell(cell, age))
+        self._kubelets = self._summarize(activities, idle_capacities, MAX_KUBELETS, age)
+        self._kubelets_age = 0.0
+        return self._kubelets
+
+    def _sample_cell(self, cell: ActorCell, seconds: float) -> _Activity:
+        info = cell.describe()
+        before = cell.reported or (0, 0.0, 0)
+        cell.reported = info.handled, info.busy, info.depth + info.queued
+        return self._measure_activity(info, before, seconds)
 
     def _summarize(
         self, activities: list[_Activity], idle_capacities: list[int], limit: int, seconds: float

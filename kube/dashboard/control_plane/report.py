@@ -82,7 +82,6 @@ class ControlPlaneReporter:
             return round(max(0, total - previous.get(name, initial)) / seconds, 1)
 
         writes, revision = self._backpressure.writes, store.revision
-        kubelets, actors = self._actors.sample(seconds)
         return Report(
             seconds=round(seconds, 3),
             requests_per_second=compute_rate("requests", self._backend.requests),
@@ -95,7 +94,7 @@ class ControlPlaneReporter:
                 if (rate := compute_rate(f"throttled by {stage}", total))
             ],
             store=store,
-            actors=actors,
-            kubelets=kubelets,
+            actors=self._actors.sample_actors(seconds),
+            kubelets=self._actors.sample_kubelets(seconds, may_reuse=bool(self._encoded)),
             watches=self._watches.sample(seconds),
         )

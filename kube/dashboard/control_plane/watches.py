@@ -3,14 +3,13 @@
 from collections.abc import Mapping
 from heapq import nlargest
 from itertools import islice
-from socket import socket
 from typing import Final
 
 from msgspec import Struct
 
 from kube.apiserver.authentication.interface import APISERVER, CONTROLLER_MANAGER, NODES, SCHEDULER
 from kube.apiserver.backend.watch import OpenWatch
-from kube.dashboard.control_plane.sockets import SocketBacklog, open_sock_diag
+from kube.dashboard.control_plane.sockets import SocketBacklog, sample_backlogs
 from kube.dashboard.control_plane.text import shorten
 
 MAX_WATCHES: Final = 50
@@ -46,8 +45,8 @@ class _Activity(Struct, gc=False):
     backlog: SocketBacklog | None
     events: int = 0
     is_behind: bool = False
-    is_settled: bool = False
-    """Whether nothing is on its way to the client. If so, its socket is not sampled until the next event."""
+    is_sending: bool = True
+    """Whether events may reach the socket after this sample, even if no new ones arrive."""
 
 
 class WatchSampler:
@@ -68,12 +67,18 @@ class WatchSampler:
         chosen.update(islice(self._watches.items(), MAX_WATCHES))
         totals = dict.fromkeys((*_RECEIVER_BY_USER.values(), "kubelets", "clients"), 0)
         activities = {}
-        with open_sock_diag() as netlink:
-            for number, watch in chosen.items():
-                activity = self._activities.get(number) or _create_activity(number, watch)
-                _update_activity(activity, watch, netlink)
-                totals[activity.receiver] += activity.events
-                activities[number] = activity
+        backlogs: dict[int, SocketBacklog] = {}
+        for number, watch in chosen.items():
+            activity = self._activities.get(number) or _create_activity(number, watch)
+            activities[number] = activity
+            was_sending = activity.is_sending
+            _update_activity(activity, watch)
+            totals[activity.receiver] += activity.events
+            if activity.backlog and (activity.events or was_sending or activity.backlog.unread):
+                backlogs[number] = activity.backlog
+        sample_backlogs(backlogs.values())
+        for number, backlog in backlogs.items():
+            activities[number].is_behind |= backlog.is_behind
         self._activities = activities
         listed = nlargest(
             MAX_WATCHES,
@@ -93,18 +98,13 @@ def _create_activity(number: int, watch: OpenWatch) -> _Activity:
     return _Activity(number, _classify_receiver(watch), backlog)
 
 
-def _update_activity(activity: _Activity, watch: OpenWatch, netlink: socket | None) -> None:
+def _update_activity(activity: _Activity, watch: OpenWatch) -> None:
     events = watch.handle.delivered - watch.reported
     watch.reported += events
     activity.events = events
     # If more events are unread than have arrived, some have waited since the previous sample.
     activity.is_behind = len(watch.unread or ()) > events or watch.handle.revisions_behind > 0
-    backlog = activity.backlog
-    if backlog is not None and netlink is not None and (events or not activity.is_settled):
-        backlog.sample(netlink)
-        activity.is_behind |= backlog.is_behind
-        # The latest events may reach the socket only after this sample.
-        activity.is_settled = not (events or watch.unread or backlog.unread)
+    activity.is_sending = bool(events or watch.unread)
 
 
 def _classify_receiver(watch: OpenWatch) -> str:
