@@ -21,6 +21,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ComponentStatus, ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.dashboard.control_plane.actors import ActorSampler
+from kube.dashboard.control_plane.watches import WatchSampler
 from tests.dashboard.test_dashboard import LOCAL, STILL, pod
 from tests.e2e.harness import REPOSITORY
 from tests.platforms.home import home_variables
@@ -162,6 +163,23 @@ async def test_many_kubelets_are_sampled_less_often_and_their_rate_covers_that_p
             rates.append(sampler.sample_kubelets(1, may_reuse=True).messages_per_second)
             cluster.system.components.cells["kubelet-node-1"].info.handled += len(rates)
         assert rates == [0, 0, 0, 2, 2, 2, 5]
+
+
+async def test_the_watches_of_many_kubelets_are_sampled_less_often(monkeypatch) -> None:
+    async with Cluster(nodes=3) as cluster:
+        watches = dict(cluster.loopback.instance.backend.open_watches)
+        numbers = [number for number, watch in watches.items() if "system:nodes" in watch.user.groups]
+        monkeypatch.setattr(
+            "kube.dashboard.control_plane.watches._KUBELET_WATCHES_PER_SECOND", len(numbers) / 2.9
+        )
+        sampler, rates = WatchSampler(watches), []
+        sampler.sample(1, may_reuse=False)
+        for events in range(1, 7):
+            watches[numbers[0]].handle.delivered += events
+            rates.append(sampler.sample(1, may_reuse=True).events_per_second["kubelets"])
+        assert rates[2:] == [2, 2, 2, 5]
+        del watches[numbers[0]]
+        assert sampler.sample(1, may_reuse=True).events_per_second["kubelets"] == 0
 
 
 async def test_a_controller_whose_keys_wait_in_its_work_queue_is_slow() -> None:

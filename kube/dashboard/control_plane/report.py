@@ -82,6 +82,7 @@ class ControlPlaneReporter:
             return round(max(0, total - previous.get(name, initial)) / seconds, 1)
 
         writes, revision = self._backpressure.writes, store.revision
+        may_reuse = bool(self._encoded)  # after a pause, the kubelets' figures are out of date
         return Report(
             seconds=round(seconds, 3),
             requests_per_second=compute_rate("requests", self._backend.requests),
@@ -95,6 +96,6 @@ class ControlPlaneReporter:
             ],
             store=store,
             actors=self._actors.sample_actors(seconds),
-            kubelets=self._actors.sample_kubelets(seconds, may_reuse=bool(self._encoded)),
-            watches=self._watches.sample(seconds),
+            kubelets=self._actors.sample_kubelets(seconds, may_reuse=may_reuse),
+            watches=self._watches.sample(seconds, may_reuse=may_reuse),
         )

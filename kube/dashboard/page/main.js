@@ -117,6 +117,7 @@ function draw() {
 
 /** The chosen namespace stays in the picker after it is deleted. */
 async function showNamespaces() {
+  if (tab === "controlPlane" && picker.length > 1) return; // that tab has no picker
   const { rows } = await (await read("api/v1/namespaces?includeObject=None", { accept: TABLE })).json();
   const { value } = picker;
   const names = [...new Set([...rows.map(({ cells }) => cells[0]), value])].filter(Boolean).sort();
