@@ -91,12 +91,16 @@ class ActorCell:
         self.ref: Ref[Any] = Ref(self.mailbox, self._stopped)
         self._attach_actor(actor)
 
-    def describe(self) -> ActorInfo:
-        """Returns an up-to-date copy of `info`."""
+    def refresh_info(self) -> ActorInfo:
+        """Updates the state and the mailbox's figures in `info`, and returns it."""
         info, depth = self.info, len(self.mailbox.queue)
         info.state, info.depth, info.dead_letters = self.state.value, depth, self.mailbox.dead_letters
         info.high_water = max(info.high_water, depth)
-        info = copy(info)
+        return info
+
+    def describe(self) -> ActorInfo:
+        """Returns an up-to-date copy of `info`."""
+        info = copy(self.refresh_info())
         if self.turns.awaiting_since is not None:
             info.busy += self.system.stopwatch() - self.turns.awaiting_since
         if self.count_queued is not None:

@@ -70,7 +70,7 @@ class ActorSampler:
         components = self._system.components.cells
         cells = [components[name] for name in components if not name.startswith(_KUBELET_PREFIX)]
         cells += self._system.list_application_cells()
-        activities = [self._sample_cell(cell, seconds) for cell in walk_subtrees(cells)]
+        activities = [self._sample_cell(cell, cell.describe(), seconds) for cell in walk_subtrees(cells)]
         paths = {each.info.path for each in activities}
         for info in reversed(self._system.abandoned):
             if info.path not in paths and info.path[1:] not in components:
@@ -95,13 +95,14 @@ class ActorSampler:
             if cell.reported == idle and not info.last_failure and not cell.mailbox.awake:
                 idle_capacities.append(info.capacity)
             else:
-                activities.append(self._sample_cell(cell, age))
+                # All kubelets may have been active, and only a running handler's time needs the costly copy.
+                info = cell.describe() if cell.mailbox.awake else cell.refresh_info()
+                activities.append(self._sample_cell(cell, info, age))
         self._kubelets = self._summarize(activities, idle_capacities, MAX_KUBELETS, age)
         self._kubelets_age = 0.0
         return self._kubelets
 
-    def _sample_cell(self, cell: ActorCell, seconds: float) -> _Activity:
-        info = cell.describe()
+    def _sample_cell(self, cell: ActorCell, info: ActorInfo, seconds: float) -> _Activity:
         before = cell.reported or (0, 0.0, 0)
         cell.reported = info.handled, info.busy, info.depth + info.queued
         return self._measure_activity(info, before, seconds)
