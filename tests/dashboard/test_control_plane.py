@@ -20,6 +20,8 @@ from kube.actors.controller import ControllerActor
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ComponentStatus, ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.dashboard.control_plane.actors import ActorSampler
+from kube.dashboard.control_plane.watches import WatchSampler
 from tests.dashboard.test_dashboard import LOCAL, STILL, pod
 from tests.e2e.harness import REPOSITORY
 from tests.platforms.home import home_variables
@@ -128,6 +130,18 @@ async def test_rates_add_up_to_the_work_that_was_done() -> None:
             rates.append(report["watches"]["eventsPerSecond"]["clients"])
             assert [round(rate * report["seconds"]) for rate in rates] == [count] * 3
             assert report["requestsPerSecond"] >= report["writesPerSecond"]
+            order = [(each["isBehind"], each["eventsPerSecond"]) for each in report["watches"]["items"]]
+            assert order == sorted(order, reverse=True)
+
+
+async def test_the_drawn_tree_counts_the_requests_of_the_api_server() -> None:
+    def count_requests() -> int:
+        return int(re.search(r"\(ApiServer\) running, (\d+) requests", cluster.system.draw())[1])
+
+    async with Cluster(nodes=0) as cluster:
+        before = count_requests()
+        await create_maps(cluster, 3)
+        assert count_requests() >= before + 3
 
 
 @pytest.mark.long
@@ -139,6 +153,33 @@ async def test_kubelets_are_summed_up_and_the_active_ones_listed() -> None:
             kubelets = (await read_report(cluster, lambda report: report["kubelets"]["items"]))["kubelets"]
             assert (kubelets["count"], kubelets["capacity"]) == (8, 8 * 256)
             assert f"/kubelet-{node}" in [each["path"] for each in kubelets["items"]]
+
+
+async def test_many_kubelets_are_sampled_less_often_and_their_rate_covers_that_period(monkeypatch) -> None:
+    monkeypatch.setattr("kube.dashboard.control_plane.actors._KUBELETS_PER_SECOND", 1)
+    async with Cluster(nodes=3) as cluster:
+        sampler, rates = ActorSampler(cluster.system), []
+        for _ in range(7):
+            rates.append(sampler.sample_kubelets(1, may_reuse=True).messages_per_second)
+            cluster.system.components.cells["kubelet-node-1"].info.handled += len(rates)
+        assert rates == [0, 0, 0, 2, 2, 2, 5]
+
+
+async def test_the_watches_of_many_kubelets_are_sampled_less_often(monkeypatch) -> None:
+    async with Cluster(nodes=3) as cluster:
+        watches = dict(cluster.loopback.instance.backend.open_watches)
+        numbers = [number for number, watch in watches.items() if "system:nodes" in watch.user.groups]
+        monkeypatch.setattr(
+            "kube.dashboard.control_plane.watches._KUBELET_WATCHES_PER_SECOND", len(numbers) / 2.9
+        )
+        sampler, rates = WatchSampler(watches), []
+        sampler.sample(1, may_reuse=False)
+        for events in range(1, 7):
+            watches[numbers[0]].handle.delivered += events
+            rates.append(sampler.sample(1, may_reuse=True).events_per_second["kubelets"])
+        assert rates[2:] == [2, 2, 2, 5]
+        del watches[numbers[0]]
+        assert sampler.sample(1, may_reuse=True).events_per_second["kubelets"] == 0
 
 
 async def test_a_controller_whose_keys_wait_in_its_work_queue_is_slow() -> None:

@@ -11,6 +11,8 @@ import { followServices } from "./services.js";
 import { VIEWS } from "./views.js";
 import { VirtualList } from "./virtual_list.js";
 
+const STORED_TAB = "tab";
+
 const element = (id) => document.getElementById(id);
 const search = element("search");
 const picker = element("namespace");
@@ -29,6 +31,7 @@ let polls = new AbortController();
 
 function showTab(name) {
   tab = name;
+  sessionStorage.setItem(STORED_TAB, name);
   for (const [each, button] of Object.entries(tabs)) button.setAttribute("aria-pressed", each === name);
   element("kinds").hidden = name !== "resources";
   element("map").hidden = element("legend").hidden = name !== "map";
@@ -114,6 +117,7 @@ function draw() {
 
 /** The chosen namespace stays in the picker after it is deleted. */
 async function showNamespaces() {
+  if (tab === "controlPlane" && picker.length > 1) return; // that tab has no picker
   const { rows } = await (await read("api/v1/namespaces?includeObject=None", { accept: TABLE })).json();
   const { value } = picker;
   const names = [...new Set([...rows.map(({ cells }) => cells[0]), value])].filter(Boolean).sort();
@@ -190,8 +194,10 @@ async function showVersion() {
   setText(element("version"), gitVersion);
 }
 
-showTab("pods");
-if (takeToken()) {
+const hasToken = takeToken();
+const lastTab = sessionStorage.getItem(STORED_TAB);
+showTab(hasToken && lastTab in VIEWS ? lastTab : "pods");
+if (hasToken) {
   const onConnection = (isConnected) => say(isConnected ? "live" : "connecting…", isConnected);
   start(plan, onConnection).catch(({ message }) => say(message));
   showVersion().catch(() => {});
