@@ -69,6 +69,18 @@ def test_a_known_library_is_named_from_its_second_container_until_it_is_fresh(ru
     assert run_shop(source, fresh_modules=["prometheus_client"]) == []
 
 
+@pytest.mark.parametrize(
+    ("source", "is_named"),
+    [
+        ("import yaml; yaml.safe_load('a')", False),
+        ("import yaml; yaml.SafeLoader.add_constructor", True),
+        ("from yaml import YAMLObject", True),
+    ],
+)
+def test_yaml_is_named_only_if_the_code_uses_custom_tags(run_shop, source, is_named):
+    assert ('Pass fresh_modules=["yaml"]' in "".join(run_shop(source))) is is_named
+
+
 def test_coroutine_functions_that_share_a_library_are_referred_to_module_name(run_shop, tmp_path):
     source = "import prometheus_client"
     (tmp_path / "noted_shop.py").write_text(source + MAIN)

@@ -165,7 +165,7 @@ class ActorSystem:
         return next((cell for cell in self.walk_cells() if cell.path == path), None)
 
     def walk_cells(self) -> Iterator[ActorCell]:
-        components = () if self._root is None else self._root.children.cells.values()
+        components = self._root.children.cells.values()
         return walk_subtrees([*components, *self.list_application_cells()])
 
     def list_application_cells(self) -> list[ActorCell]:

@@ -69,9 +69,8 @@ def encode_watch_event_prefix_and_suffix(
     the objects of one workload have few different sizes.
     """
     envelope = _envelope_prefix(api_version, kind) + encode_varint(size)
-    return _encode_event_head(
-        type_, len(envelope) + size + len(_ENVELOPE_SUFFIX)
-    ) + envelope, _ENVELOPE_SUFFIX
+    head = _encode_event_head(type_, len(envelope) + size + len(_ENVELOPE_SUFFIX))
+    return head + envelope, _ENVELOPE_SUFFIX
 
 
 def _encode_event_head(type_: str, object_size: int) -> bytes:

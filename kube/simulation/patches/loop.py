@@ -434,7 +434,8 @@ class PatchedLoop(VirtualTimeLoop):
         ):
             self.findings.warn(
                 f"Other code has woken a thread of {process.name}, which had ended, so work may be lost. They share a "
-                "global queue or pool: run the application as module:name, and name such a library in fresh_modules."
+                "global queue or pool: run the application as module:name, and name such a library in fresh_modules. "
+                "If it is there already, run the test on real time."
             )
 
     async def _unwind_frozen_tasks(self) -> None:

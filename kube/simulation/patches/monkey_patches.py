@@ -144,7 +144,7 @@ def _is_original(change: _Change) -> bool:
     _, name, old, new = change
     if _is_simulated(new):
         return True
-    kinds = FunctionType | BuiltinFunctionType | MethodType | classmethod | staticmethod | type
+    kinds = (FunctionType, BuiltinFunctionType, MethodType, classmethod, staticmethod, type)
     if not issubclass(type(new), kinds) or not is_infrastructure(get_module_name(new)):
         return False
     return old is _MISSING or name[0] == "_" or name == getattr(new, "__name__", None)

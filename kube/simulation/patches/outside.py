@@ -49,7 +49,10 @@ def run_event_loop(real: Any, /, *arguments: Any, **options: Any) -> Any:
     if get_loop().is_running():
         for coroutine in filter(inspect.iscoroutine, arguments):
             coroutine.close()
-        remedy = "name the coroutine function in the image's rule, use asyncio.run_coroutine_threadsafe in a thread"
+        remedy = (
+            "name the ASGI application or the coroutine function in the image's rule, "
+            "use asyncio.run_coroutine_threadsafe in a thread"
+        )
         refuse("a second event loop", remedy)()
     return real(*arguments, **options)
 

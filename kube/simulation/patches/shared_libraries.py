@@ -24,6 +24,7 @@ from kube.simulation.scope import is_user_file
 _SEPARABLE: Final = {
     "boto3": "credentials",
     "django": "settings",
+    "fsspec": "configuration and memory file system",
     "loguru": "handlers",
     "opentelemetry": "providers",
     "prometheus_client": "metrics",
@@ -31,11 +32,22 @@ _SEPARABLE: Final = {
     "sentry_sdk": "client",
     "sqlmodel": "tables",
     "structlog": "configuration",
+    "yaml": "custom tags",
 }
 """The libraries for which ``fresh_modules`` helps, and what they keep."""
+_STATEFUL_NAMES: Final = {
+    "yaml": {
+        "add_constructor",
+        "add_multi_constructor",
+        "add_representer",
+        "add_implicit_resolver",
+        "YAMLObject",
+    },
+}
+"""These libraries count only if the code uses one of the names, because most programs leave no state in them."""
 _INSEPARABLE: Final = {
-    "fcntl": "a killed container keeps its file locks",
-    "filelock": "a killed container keeps its file locks",
+    "fcntl": "a container that has ended keeps its file locks",
+    "filelock": "a container that has ended keeps its file locks",
     "numpy.random": "containers share its global generator, which does not follow the seed",
     "scipy.stats": "containers share NumPy's global generator, which does not follow the seed",
     "sentry_sdk": "containers share the hooks that it adds to other libraries",
@@ -82,8 +94,8 @@ def _describe_known_libraries(
     _USERS.update(of_applications + of_functions)
     for name in _INSEPARABLE.keys() & (of_applications + of_functions):
         yield (
-            f"{name} differs from real processes: {_INSEPARABLE[name]}. fresh_modules does not help with that. "
-            "If the test depends on it, run it on real time with a command."
+            f"{name} differs from real processes: {_INSEPARABLE[name]}, even with fresh_modules. "
+            "If the test depends on that, run it on real time."
         )
     for used, remedy in ((of_applications, "Pass"), (of_functions, "Run them as module:name, and pass")):
         if shared := [name for name in _SEPARABLE if name in used and name not in fresh and _USERS[name] > 1]:
@@ -151,12 +163,16 @@ def _select_imported(libraries: set[str], modules: list[Any]) -> set[str]:
             names |= new
             modules.extend(filter(_is_user_module, map(sys.modules.get, new)))
     packages = {name.partition(".")[0] for name in names}
-    return {each for each in libraries if each.partition(".")[0] in packages}
+    members = {name.rpartition(".")[2] for name in names}
+    stateless = {library for library, stateful in _STATEFUL_NAMES.items() if stateful.isdisjoint(members)}
+    return {each for each in libraries - stateless if each.partition(".")[0] in packages}
 
 
 @memoize(4096, keep=True)
 def _list_imports(file: str, package: str | None) -> frozenset[str]:
+    """The result also has ``.NAME`` for each attribute of ``_STATEFUL_NAMES`` that the file uses."""
     names: set[str] = set()
+    stateful = {name for each in _STATEFUL_NAMES.values() for name in each}
     # The import has given the warnings about this source already.
     with suppress(OSError, SyntaxError, ValueError, ImportError), warnings.catch_warnings(action="ignore"):
         for node in ast.walk(ast.parse(Path(file).read_bytes())):
@@ -165,4 +181,6 @@ def _list_imports(file: str, package: str | None) -> frozenset[str]:
             elif isinstance(node, ast.ImportFrom):
                 parent = resolve_name("." * node.level + (node.module or ""), package)
                 names.update([parent], (f"{parent}.{each.name}" for each in node.names))
+            elif isinstance(node, ast.Attribute) and node.attr in stateful:
+                names.add(f".{node.attr}")
     return frozenset(names)
