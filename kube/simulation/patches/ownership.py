@@ -40,7 +40,10 @@ class FreshCode:
         )
 
     def assigns(self, owner: str, name: str) -> bool:
-        """Reads the source, because the value in ``json.loads = orjson.loads`` does not show who has assigned it."""
+        """Returns whether the source of a fresh module assigns to ``owner.name``.
+
+        ``defines`` misses a patch such as ``json.loads = orjson.loads``, whose new value comes from a library.
+        """
         pattern = re.compile(rf"\s*(\w+\.)*{re.escape(f'{owner}.{name}')}\s*=(?!=)")
         files = {
             getattr(module, "__dict__", {}).get("__file__") or ""
