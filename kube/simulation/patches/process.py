@@ -12,6 +12,7 @@ from typing import Any
 from kube.simulation.network.hosts import Process, find_process
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import create_system_context, get_loop, get_process
+from kube.simulation.patches.settings import get_settings
 from kube.simulation.scope import SCOPE, use_real_functions
 
 
@@ -172,6 +173,9 @@ def exit_immediately(process: Process, _: Any, status: int = 128 + signal.SIGABR
 def register_exit_function(_: Process, real: Any, function: Any, /, *arguments: Any, **options: Any) -> Any:
     # weakref registers one function for the finalizers of the whole interpreter.
     if IS_SHARED_IMPORT.get() or getattr(function, "__module__", "") == "weakref":
+        return real(function, *arguments, **options)
+    if SCOPE.loop is None:
+        get_settings().note_change("atexit.register", is_restored=False)
         return real(function, *arguments, **options)
     get_loop().get_state().exit_functions.append((function, partial(function, *arguments, **options)))
     return function

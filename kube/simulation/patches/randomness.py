@@ -3,7 +3,9 @@
 from typing import Any
 
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
-from kube.simulation.patches.loop import get_loop
+from kube.simulation.patches.loop import get_loop, get_process
+from kube.simulation.patches.settings import get_settings
+from kube.simulation.scope import SCOPE
 
 
 def call_own_generator(real: Any, *arguments: Any, **options: Any) -> Any:
@@ -11,6 +13,17 @@ def call_own_generator(real: Any, *arguments: Any, **options: Any) -> Any:
     if IS_SHARED_IMPORT.get():
         return real(*arguments, **options)
     return getattr(get_loop().get_state().random, real.__name__)(*arguments, **options)
+
+
+def set_state(real: Any, *arguments: Any, **options: Any) -> Any:
+    """With ``patch=False``, all containers use the host's generator."""
+    if SCOPE.loop is not None:
+        return call_own_generator(real, *arguments, **options)
+    if get_process() and not IS_SHARED_IMPORT.get():
+        generator = real.__self__
+        get_settings().cleanup.callback(generator.setstate, generator.getstate())
+        get_settings().note_change("random.seed")
+    return real(*arguments, **options)
 
 
 def read_entropy(real: Any, size: int) -> Any:

@@ -28,13 +28,13 @@ def close_log_handler(_: Process, real: Any, handler: logging.Handler) -> None:
         real(handler)
 
 
-def observe_setter(variable: str = "", *, is_permanent: bool = False) -> Any:
+def observe_setter(variable: str = "") -> Any:
     """For a setting that can't be compared. ``variable`` is the global that keeps it, and is restored after the run."""
 
     @only_in_containers
     def call(_: Process, real: Any, /, *arguments: Any, **options: Any) -> Any:
         if not IS_SHARED_IMPORT.get():
-            get_settings().note_change(real.__name__, is_restored=not is_permanent)
+            get_settings().note_change(real.__name__)
             if variable:
                 get_settings().cleanup.callback(
                     real.__globals__.update, {variable: real.__globals__[variable]}
@@ -67,6 +67,18 @@ def register_codec(process: Process, real: Any, search: Any) -> None:
             settings.note_change("codecs.register")
     elif not IS_SHARED_IMPORT.get():
         settings.note_change("codecs.register", is_restored=False)
+
+
+@only_in_containers
+def register_error_handler(_: Process, real: Any, name: str, handler: Any) -> None:
+    """Python can replace a codec's error handler, but not remove it."""
+    if not IS_SHARED_IMPORT.get():
+        settings = get_settings()
+        is_builtin = hasattr(codecs, f"{name}_errors") or name in ("surrogateescape", "surrogatepass")
+        if is_builtin:
+            settings.cleanup.callback(real, name, codecs.lookup_error(name))
+        settings.note_change("codecs.register_error", is_restored=is_builtin)
+    real(name, handler)
 
 
 @only_in_containers

@@ -49,7 +49,9 @@ _SETTING_ROWS: Final = (
     Row("asyncio:BaseEventLoop", "set_exception_handler set_task_factory", setters.observe_setter()),
     Row("sys", "addaudithook", setters.add_audit_hook),
     Row("codecs", "register", setters.register_codec),
-    Row("codecs", "register_error", setters.observe_setter(is_permanent=True)),
+    Row("codecs", "register_error", setters.register_error_handler),
+    Row("random", "seed setstate", randomness.set_state),
+    Row("atexit", "register", process.register_exit_function),
     Row("copyreg", "pickle", setters.register),
     Row("csv", "register_dialect", setters.register),
     Row("logging", "addLevelName", setters.register),
@@ -99,7 +101,7 @@ TABLE: Final = (
     Row("time", "sleep", clocks.sleep),
     # Randomness. The other functions of random, uuid and secrets call these.
     Row("os", "urandom", randomness.read_entropy),
-    Row("random", "random getrandbits gauss seed getstate setstate", randomness.call_own_generator),
+    Row("random", "random getrandbits gauss getstate", randomness.call_own_generator),
     Row("random:_inst", "random getrandbits", randomness.call_own_generator),
     Row("random:Random", "seed", randomness.seed_generator),
     Row("tempfile:_RandomNameSequence", "__next__", outside.call_real),  # the disk is shared with other runs
@@ -115,7 +117,6 @@ TABLE: Final = (
     Row("signal", "alarm setitimer", process.refuse_alarm),
     Row("os", "kill", process.kill),
     Row("os", "_exit abort", process.exit_immediately),
-    Row("atexit", "register", process.register_exit_function),
     Row("atexit", "unregister", process.unregister_exit_function),
     Row("time", "tzset", process.set_time_zone),
     # Threads

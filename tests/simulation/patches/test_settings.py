@@ -1,7 +1,9 @@
 """The standard library's process-wide settings."""
 
 import asyncio
+import atexit
 import bdb
+import codecs
 import csv
 import decimal
 import gc
@@ -9,6 +11,7 @@ import importlib
 import logging.config
 import mimetypes
 import os
+import random
 import signal
 import socket
 import sqlite3
@@ -41,6 +44,10 @@ SETTINGS = {
         lambda: mimetypes.guess_type("a.html"),
     ),
     "sqlite3.register_adapter": (lambda: sqlite3.register_adapter(date, str), sqlite3.adapters.copy),
+    "codecs.register_error": (
+        lambda: codecs.register_error("namereplace", codecs.ignore_errors),
+        lambda: codecs.lookup_error("namereplace"),
+    ),
     "install_opener": (lambda: urllib.request.install_opener(object()), lambda: urllib.request._opener),
     "logging": (logging.disable, lambda: logging.root.isEnabledFor(logging.ERROR)),
 }
@@ -127,6 +134,19 @@ def test_variables_and_signal_handlers_are_restored_and_named_without_patches(mo
     ]
     assert os.environ["SHOP"] == "test"
     assert signal.getsignal(number) is not print
+
+
+def test_a_containers_random_seed_ends_with_the_test_without_patches():
+    before = random.getstate()
+    (note,) = run_in_containers(lambda: random.seed(1), lambda: random.seed(2), patch=False)
+    assert "(random.seed)" in note
+    assert random.getstate() == before
+
+
+def test_an_exit_function_is_named_without_patches(request):
+    request.addfinalizer(lambda: atexit.unregister(int))
+    (note,) = run_in_containers(lambda: atexit.register(int), patch=False)
+    assert "(atexit.register)" in note
 
 
 def test_a_debugger_that_starts_in_a_container_stays(request):
