@@ -28,13 +28,16 @@ def main() -> None:
         for group in groups:
             with suppress(OSError):
                 os.killpg(group, signal.SIGKILL)
-    for folder in folders:
-        shutil.rmtree(folder, ignore_errors=True)
     sys.path += sys.argv[1:]
-    from kube.cri.programs.members import kill_members  # noqa: PLC0415  # lazy import: needed only after a crash
+    try:
+        from kube.cri.programs.members import kill_members  # noqa: PLC0415  # lazy import: needed only after a crash
 
-    for mark in groups.values():
-        kill_members(mark)
+        for mark in groups.values():
+            kill_members(mark)
+    finally:
+        # The directories go last, because they hold the files that mark processes on macOS.
+        for folder in folders:
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 if __name__ == "__main__":

@@ -1,16 +1,18 @@
 """Finds all processes of a container, which has no cgroup or PID namespace on a simulated node.
 
 A daemon leaves its process group and its parent, so each container has a mark that its descendants inherit.
-The mark is an environment variable. On Linux, the launcher also stores it in an obsolete resource limit,
-because servers such as Redis overwrite their environment with their title. Windows has job objects instead.
+The mark is an environment variable, but servers such as Redis overwrite their environment with their title.
+So on Linux the launcher stores it in an obsolete resource limit, and on macOS it is also the name of an open file.
+Windows has job objects instead.
 """
 
 import os
 import re
 import sys
-from collections.abc import Collection
-from contextlib import suppress
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 import psutil
 
@@ -18,9 +20,25 @@ from kube.base.chance import SeededRandom
 from kube.base.process.pids import descendants, kill_all
 from kube.cri.programs.launcher import MARK_LIMIT, MARK_VARIABLE
 
+_USES_FILES: Final = sys.platform not in ("linux", "win32")
+
 
 def create_mark() -> int:
     return 1 << 62 | SeededRandom.system().getrandbits(62)
+
+
+@contextmanager
+def open_mark_file(mark: int, directory: Path) -> Iterator[tuple[int, ...]]:
+    """Yields the ``pass_fds`` of a new process. Raises OSError."""
+    if not _USES_FILES:
+        yield ()
+        return
+    # The file is unreadable, so that a search or a backup can't open it and be taken for a member.
+    descriptor = os.open(directory / f"{mark}.mark", os.O_WRONLY | os.O_CREAT, 0o200)
+    try:
+        yield (descriptor,)
+    finally:
+        os.close(descriptor)
 
 
 def find_members(marks: Collection[int]) -> dict[int, set[int]]:
@@ -37,9 +55,26 @@ def find_members(marks: Collection[int]) -> dict[int, set[int]]:
 def kill_members(mark: int) -> None:
     """Repeats the search, because a member may have forked since it was found."""
     killed: set[int] = set()
-    while os.name != "nt" and (found := find_members([mark])[mark] - killed):
+    while os.name != "nt" and (found := {*find_members([mark])[mark], *_find_by_file(mark)} - killed):
         kill_all(found)
         killed |= found
+
+
+def _find_by_file(mark: int) -> Iterator[int]:
+    """Listing open files is slow, so this skips the processes that are older than the cluster or its watchdog."""
+    if not _USES_FILES:
+        return
+    assert sys.platform != "win32"
+    own = psutil.Process()
+    for pid in psutil.pids():
+        with suppress(OSError, psutil.Error):
+            process = psutil.Process(pid)
+            # The host has the file open while it starts a process, and may fork in that moment.
+            if os.getsid(pid) == os.getsid(0) or process.create_time() < own.create_time():
+                continue
+            if any(each.path.endswith(f"/{mark}.mark") for each in process.open_files()):
+                yield pid
+                yield from (each.pid for each in process.children(recursive=True))
 
 
 if sys.platform == "linux":

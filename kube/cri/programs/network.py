@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import os
 import re
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
@@ -11,7 +12,7 @@ from kube.api.validation.checks import parse_ip
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.peers import PeerDirectory
-from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
+from kube.cri.programs.ports import LOOPBACK, PortPool, find_bind_error, has_listener
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, VirtualProcess
 
@@ -101,6 +102,13 @@ class PodNetwork:
         if port not in self._fixed_ports and not has_listener(port):
             self._fixed_ports[port] = pod
         return self._fixed_ports.get(port) is pod
+
+    def describe_port_conflict(self, port: int) -> str:
+        holder = self._fixed_ports.get(port)
+        if holder is not None and holder.spec is not None:
+            return f"is in use on this host, by the pod {holder.namespace}/{holder.spec.metadata.name}"
+        needs_root = os.name != "nt" and isinstance(find_bind_error(port), PermissionError)
+        return f"{'needs root' if needs_root else 'is in use'} on this host"
 
     def choose_server_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:
         """Returns the port of the host for a server that is about to bind ``port``. Raises OSError."""

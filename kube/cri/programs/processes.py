@@ -22,7 +22,6 @@ from kube.cri.programs.log import copy_to_log
 from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.pipes import OutputCopy
-from kube.cri.programs.ports import find_bind_error
 from kube.cri.programs.process_spec import ProcessSpec
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, ReadInput, WriteOutput
@@ -160,11 +159,10 @@ class HostProcesses:
                 if rule.host_image:
                     program.fixed_ports.add(port)
             elif not spec.is_hooked:
-                needs_root = os.name != "nt" and isinstance(find_bind_error(port), PermissionError)
                 message = (
-                    f"The port {port} {'needs root' if needs_root else 'is in use'} on this host. If the program "
+                    f"The port {port} {self._network.describe_port_conflict(port)}. If the program "
                     f"fails to listen on it, pass it $(POD_PORT_{port}) in the rule's command or environment, "
-                    "which is a free port."
+                    "which is a free port. If the port is fixed in its code, use --runtime process, which needs Linux."
                 )
                 pod.record_event(container.name, _PORT_IN_USE, message, True)
 
@@ -178,20 +176,23 @@ class HostProcesses:
         program: ContainerProcessOrTask,
         stdin: int = subprocess.DEVNULL,
     ) -> Process:
-        prefix = build_launcher_prefix(program.config, self._directories.ensure_pod_dir(pod.uid))
+        directory = self._directories.ensure_pod_dir(pod.uid)
+        prefix = build_launcher_prefix(program.config, directory)
         self._watchdog.watch_directories(self._directories.temporary)
         try:
-            process = await start_process(
-                *prefix,
-                *command,
-                env=spec.environment | {MARK_VARIABLE: str(program.mark)},
-                cwd=spec.directory or None,
-                bufsize=0,
-                stdin=stdin,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE,
-                start_new_session=True,
-            )
+            with members.open_mark_file(program.mark, directory) as descriptors:
+                process = await start_process(
+                    *prefix,
+                    *command,
+                    env=spec.environment | {MARK_VARIABLE: str(program.mark)},
+                    cwd=spec.directory or None,
+                    bufsize=0,
+                    stdin=stdin,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                    start_new_session=True,
+                    pass_fds=descriptors,
+                )
         except (OSError, ValueError) as error:
             raise RuntimeServiceError(
                 f'failed to start the program "{command[0]}" on the host: {error}'

@@ -268,6 +268,15 @@ async def test_a_bare_name_never_leads_to_another_server_of_the_host(port):
             assert f"$(POD_PORT_{port})" in (await wait_for_event(cluster, "PortInUse")).message
 
 
+async def test_why_names_the_pod_that_holds_the_port_of_a_ready_pod(port):
+    async with Cluster(programs={"web": without_hook(python("import time; time.sleep(600)"))}) as cluster:
+        for name in ("first", "second"):
+            await cluster.client.apply(build_pod(name, ports=[{"containerPort": port}]))
+            await cluster.client.wait_for("pod", name)
+        await wait_for_event(cluster, "PortInUse")
+        assert "by the pod default/first" in " ".join(str(await cluster.client.why("pod/second")).split())
+
+
 async def test_only_a_running_containers_token_opens_the_control_channel():
     async def fail():
         raise KeyError("absent")

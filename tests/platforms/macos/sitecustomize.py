@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import subprocess
 import sys
 from contextlib import suppress
 from types import ModuleType
@@ -20,6 +21,15 @@ class System(ModuleType):
         caller = sys._getframe(1).f_globals.get("__name__", "")
         return "darwin" if caller.partition(".")[0] in OWN_PACKAGES else "linux"
 
+
+def start_process(self, args, *rest, start=subprocess.Popen.__init__, **options):
+    """The watchdog's options would keep it from loading this module."""
+    if isinstance(args, tuple) and args[1:3] == ("-I", "-S") and str(args[3]).endswith("guard.py"):
+        args = (args[0], "-P", *args[3:])
+    start(self, args, *rest, **options)
+
+
+subprocess.Popen.__init__ = start_process
 
 with suppress(ImportError):  # on macOS, psutil needs no /proc
     import psutil
