@@ -89,8 +89,8 @@ def describe_changed_command(container: Container, rule: ImageRule) -> str:
     if len(rule.argv) > 1 and (first == program or _INTERPRETER_PATTERN.fullmatch(first)):
         return (
             f"args are appended to the rule's command ({program}), as to an ENTRYPOINT: "
-            f"to run {first} instead, move them to command, and set hostImage: true in the rule"
-        )
+            f"to run {first} instead, move them to command"
+        ) + ("" if rule.host_image else ", and set hostImage: true in the rule")
     return ""
 
 

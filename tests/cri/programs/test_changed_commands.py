@@ -27,7 +27,8 @@ from tests.cri.programs.workloads import build_pod
 def test_a_rule_that_displaces_the_pods_command_is_named(rule, host_image, command, args, warns):
     container = Container(name="main", command=tuple(command.split()), args=tuple(args.split()))
     text = describe_changed_command(container, ImageRule(image="web", command=rule, host_image=host_image))
-    assert ("hostImage: true" in text) == warns
+    assert bool(text) == warns
+    assert ("hostImage: true" in text) == (warns and not host_image)
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,11 @@ from typing import Final
 
 from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
-from kube.actors.network.service_listeners.refusals import explain_refusal
+from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
 from kube.actors.network.service_listeners.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache
-from kube.base.logging import USER, get_logger
 from kube.cri.programs.network import Address, HostRecord, to_pod_port
 from kube.cri.programs.ports import LOOPBACK, find_bind_error
 from kube.cri.programs.running import ProgramPod
@@ -114,4 +113,4 @@ class HookRoutes:
         error = route.error or explain_refusal(self._view, key, route)
         if error and error not in self._logged:
             self._logged[error] = True
-            get_logger(USER).warning("a connection was refused", to=f"{key.name}:{key.port}", reason=error)
+            log_refusal(key, error)

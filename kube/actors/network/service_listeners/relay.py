@@ -6,10 +6,9 @@ from typing import Final
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.service_listeners.faults import Flow, ListenerFaults
 from kube.actors.network.service_listeners.listeners import Listener
-from kube.actors.network.service_listeners.refusals import explain_refusal
+from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
 from kube.actors.network.service_listeners.view import ClusterView
 from kube.base.clock import Clock
-from kube.base.logging import USER, get_logger
 from kube.cri.programs.network import Address, Backend
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.network import ProcessNetworkNamespace
@@ -49,7 +48,7 @@ class Relay:
         error = route.error or explain_refusal(view, listener.key, route)
         if error and error != listener.last_error:
             listener.last_error = error
-            get_logger(USER).warning("a connection was refused", to=f"{name}:{port}", reason=error)
+            log_refusal(listener.key, error)
 
     async def _forward_to_endpoint(
         self, listener: Listener, connection: ForwardedConnection, endpoint: Address
