@@ -52,11 +52,11 @@ from kube.cluster.components import (
     load_scheduler_configuration,
 )
 from kube.cluster.config import ClusterConfig, merge_snapshot_settings
-from kube.cluster.control_planes import ControlPlaneRegistry
+from kube.cluster.membership.registration import Registration, register_control_plane_instance
 from kube.cluster.nodes import ClusterNodes, describe_container_runtime
 from kube.cluster.out_of_service import return_to_service, take_out_of_service
+from kube.cluster.ownership.control_planes import ControlPlaneRegistry
 from kube.cluster.readiness import is_leader_election_request, wait_until_usable
-from kube.cluster.registration import Registration, register_control_plane_instance
 from kube.cluster.shutdown import ProgramShutdown
 from kube.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.cluster.store import ClusterStore
@@ -71,8 +71,9 @@ from kube.store.kv import Store
 if TYPE_CHECKING:
     from kube.apiserver.testbench.faults import Faults
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
-    from kube.cluster import copies, manifests, peers, restart, stored_nodes, visibility
+    from kube.cluster import copies, manifests, visibility
     from kube.cluster.host_access import HostPortPublisher
+    from kube.cluster.membership import peers, restart, stored_nodes
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.cri.programs import preflight
     from kube.kubelet.simulated.node_failures import FailureKind
@@ -84,10 +85,10 @@ if TYPE_CHECKING:
 else:
     copies = LazyModule("kube.cluster.copies")
     manifests = LazyModule("kube.cluster.manifests")
-    peers = LazyModule("kube.cluster.peers")
+    peers = LazyModule("kube.cluster.membership.peers")
     preflight = LazyModule("kube.cri.programs.preflight")
-    restart = LazyModule("kube.cluster.restart")
-    stored_nodes = LazyModule("kube.cluster.stored_nodes")
+    restart = LazyModule("kube.cluster.membership.restart")
+    stored_nodes = LazyModule("kube.cluster.membership.stored_nodes")
     visibility = LazyModule("kube.cluster.visibility")
 
 __all__ = ("Cluster", "ClusterConfig")
@@ -96,7 +97,11 @@ T = TypeVar("T")
 
 _MANIFEST_MODULES: Final = ("kube.cluster.manifests", "kube.apimachinery.yaml.document")
 _PROGRAM_MODULES: Final = ("kube.cluster.programs", "kube.kubelet.runtimes.programs")
-_RESTART_MODULES: Final = ("kube.cluster.directory", "kube.cluster.peers", "kube.cluster.volume_files")
+_RESTART_MODULES: Final = (
+    "kube.cluster.ownership.directory",
+    "kube.cluster.membership.peers",
+    "kube.cluster.volume_files",
+)
 _COMPONENTS_STOP_SECONDS: Final = 6.0
 """Without a quorum, up to three leaders each try in vain for a second to release their Lease."""
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
@@ -241,7 +246,7 @@ class Cluster:
             *(_PROGRAM_MODULES if config.programs else ()),
             *(_MANIFEST_MODULES if config.manifests is not None else ()),
             *(_RESTART_MODULES if config.has_lasting_store or config.is_store_shared else ()),
-            *(("kube.cluster.node_owner",) if config.listen else ()),
+            *(("kube.cluster.ownership.node_owner",) if config.listen else ()),
         )
         if any(rule.is_process for rule in config.image_rules) and not isinstance(config.clock, LoopClock):
             await run_in_thread(lambda: preflight.check_rules(config.image_rules))

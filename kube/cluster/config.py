@@ -36,7 +36,7 @@ from kube.base.logging import get_logger
 from kube.base.paths import pin_path
 from kube.base.version import minor_version
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.cluster.control_planes import IN_STORE_PROCESS
+from kube.cluster.ownership.control_planes import IN_STORE_PROCESS
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
 from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig

@@ -32,7 +32,7 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
-from kube.cluster.control_planes import NODE_KEY_PREFIX
+from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
@@ -150,7 +150,7 @@ class ClusterNodes:
 
     def watch_for_takeovers(self) -> None:
         if self._config.is_store_shared or self._config.listen:
-            from kube.cluster.node_owner import TakeoverWatcher  # noqa: PLC0415  # lazy import: no node can join a private cluster
+            from kube.cluster.ownership.node_owner import TakeoverWatcher  # noqa: PLC0415  # lazy import: no node can join a private cluster
 
             create = partial(
                 TakeoverWatcher, self._api.reader, lambda name: name in self._nodes, self.remove_node
@@ -159,7 +159,7 @@ class ClusterNodes:
 
     async def take_over_joined_nodes(self, names: Collection[str]) -> None:
         """Raises ConfigurationError if ``kube join`` or ``kube kubelet`` runs one of these nodes."""
-        from kube.cluster import node_owner  # noqa: PLC0415  # lazy import: a new cluster has no such nodes
+        from kube.cluster.ownership import node_owner  # noqa: PLC0415  # lazy import: a new cluster has no such nodes
 
         reader = self._api.reader
         with suppress(ApiError):  # the kubelet reports whatever blocks its Node

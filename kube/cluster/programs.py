@@ -21,8 +21,8 @@ from kube.cluster.pod_backend import PodBackend
 from kube.cluster.volume_files import record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
-from kube.cri.programs.hook_setup import describe_unadapted_rules
 from kube.cri.programs.network import Address, PodNetwork, check_address
+from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
 from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.volumes.host_programs import open_provisioned_volumes

@@ -16,9 +16,9 @@ from kube.store.kv import Store
 from kube.store.metrics import add_raft_metrics
 
 if TYPE_CHECKING:
-    from kube.cluster import directory as directories
+    from kube.cluster.ownership import directory as directories
 else:
-    directories = LazyModule("kube.cluster.directory")
+    directories = LazyModule("kube.cluster.ownership.directory")
 
 
 class ClusterStore:

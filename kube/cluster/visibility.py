@@ -55,7 +55,7 @@ def describe_cluster(cluster: _Cluster, name: str, kubeconfig_path: Path) -> Fac
     if config.host_images or any(rule.host_image for rule in config.image_rules):
         facts["hasHostImages"] = True
     if config.image_rules and RUNTIMES[0] in config.runtimes():
-        from kube.cri.programs.hook_setup import describe_unadapted_rules  # noqa: PLC0415  # lazy import: most clusters run no programs
+        from kube.cri.programs.processes.hook_setup import describe_unadapted_rules  # noqa: PLC0415  # lazy import: most clusters run no programs
 
         if message := describe_unadapted_rules(config.image_rules):
             facts["notAdapted"] = message

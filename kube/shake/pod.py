@@ -16,7 +16,7 @@ from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
-from kube.cri.programs.rewriting import is_safe_env_var
+from kube.cri.programs.processes.rewriting import is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.kubelet.containers.prober import resolve_probe
 from kube.sdk.programs.program import PodProgram

@@ -26,7 +26,7 @@ from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.errors import ConnectionFailedError
-from kube.cluster.control_planes import CONTROL_PLANES_KEY
+from kube.cluster.ownership.control_planes import CONTROL_PLANES_KEY
 from tests.e2e.harness import READY, Running, start, stop
 from tests.e2e.objects import deployment
 from tests.store.servers import DEBIAN, Server, etcd, free_port

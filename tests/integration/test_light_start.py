@@ -34,7 +34,7 @@ PARTS = (
         "kube.apiserver.webhook.client",
     ),
     *(
-        "kube.cluster.peers",
+        "kube.cluster.membership.peers",
         "kube.controllers.cronjob",
         "kube.controllers.statefulset",
         "kube.cri.programs.preflight",

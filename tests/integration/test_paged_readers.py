@@ -14,7 +14,7 @@ from kube.apiserver.apiextensions.selection import list_with_filter
 from kube.apiserver.storage import etcd3
 from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.interface import ListOptions, Selection
-from kube.cluster import directory
+from kube.cluster.ownership import directory
 from kube.scenarios.questions import live
 from kube.snapshots import store as snapshots
 from kube.store.wal.disk import DataDirectoryError

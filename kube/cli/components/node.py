@@ -25,7 +25,7 @@ from kube.cli.errors import CommandError, warn
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
-from kube.cluster import node_owner
+from kube.cluster.ownership import node_owner
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings

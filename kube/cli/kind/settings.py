@@ -22,7 +22,7 @@ from kube.cli.kind.fields import Fields, decode_value, flatten, format_value
 from kube.cli.kind.kubeadm import patch_node_config
 from kube.cluster.config import default_node_config
 from kube.cri.network.node_network import NODE_CIDRS
-from kube.cri.programs.hook_setup import describe_unadapted_rules
+from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
 from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.registries import RegistrySettings
 

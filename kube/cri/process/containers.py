@@ -23,8 +23,8 @@ from kube.cri.programs.control import build_mounts_variable
 from kube.cri.programs.entry_points import adapt_to_container, build_base_environment
 from kube.cri.programs.file_names import is_renamed_file_mount
 from kube.cri.programs.mount_paths import select_hiding_paths
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.references import HOST
-from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 

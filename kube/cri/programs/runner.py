@@ -12,7 +12,6 @@ from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_f
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
-from kube.cri.programs.api_access import build_launcher_prefix, write_kubeconfig
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
@@ -21,12 +20,13 @@ from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.network import Address, PodNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
-from kube.cri.programs.process_spec import resolve_command
-from kube.cri.programs.processes import HostProcesses
-from kube.cri.programs.rewriting import PortAndPathRewriter
+from kube.cri.programs.processes.api_access import build_launcher_prefix, write_kubeconfig
+from kube.cri.programs.processes.process_spec import resolve_command
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
+from kube.cri.programs.processes.supervisor import HostProcesses
+from kube.cri.programs.processes.usage import UsageMeter
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
-from kube.cri.programs.usage import UsageMeter
 
 Access = Callable[[], tuple[str, bytes] | None]
 """Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from kube.api.types.core_v1 import ConfigMap, Container, Pod, Secret
 from kube.cri.programs.mount_paths import select_hiding_paths
-from kube.cri.programs.rewriting import is_safe_env_var
+from kube.cri.programs.processes.rewriting import is_safe_env_var
 from kube.cri.programs.rules import ProgramKind
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet import events

@@ -10,8 +10,9 @@ from kube.base.on_demand import LazyModule
 from kube.client.errors import KubeconfigError
 
 if TYPE_CHECKING:
-    from kube.cri.programs import launcher, network
+    from kube.cri.programs import network
     from kube.cri.programs.context import ContainerContext
+    from kube.cri.programs.processes import launcher
     from kube.sdk import client as clients
     from kube.sdk.client import Client
     from kube.sdk.programs import logger as loggers
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 else:
     # Every cluster imports this module.
     clients = LazyModule("kube.sdk.client")
-    launcher = LazyModule("kube.cri.programs.launcher")
+    launcher = LazyModule("kube.cri.programs.processes.launcher")
     loggers = LazyModule("kube.sdk.programs.logger")
     network = LazyModule("kube.cri.programs.network")
     serving = LazyModule("kube.sdk.programs.serving")

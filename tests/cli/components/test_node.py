@@ -8,7 +8,7 @@ import pytest
 from kube import KubeletConfig
 from kube.actors.runtime.system import ActorSystem
 from kube.cli.components.node import start_node
-from kube.cluster.node_owner import OWNER, describe_owner
+from kube.cluster.ownership.node_owner import OWNER, describe_owner
 from kube.cri.programs.directories import VOLUMES_DIR_NAME
 from kube.cri.programs.rule_syntax import build_rules
 from tests.cluster.harness import build_node, build_running_pod, create_api, list_writes

@@ -11,9 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from kube import Cluster, ImageRule
-from kube.cri.programs import directories, guard
+from kube.cri.programs import directories
 from kube.cri.programs.directories import PodDirectories
-from kube.cri.programs.members import create_mark
+from kube.cri.programs.processes import guard
+from kube.cri.programs.processes.members import create_mark
 from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
 

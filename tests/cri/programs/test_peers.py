@@ -3,7 +3,7 @@
 import pytest
 
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
-from kube.cri.programs.rewriting import PortAndPathRewriter
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 
 PORTS = {"db": 5432, "web": 80, "web.shop": 80, "redis": 6379}
 

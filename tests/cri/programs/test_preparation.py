@@ -10,13 +10,13 @@ import pytest
 
 from kube import ImageRule
 from kube.cri.interface import RESTART_POLICY, ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
-from kube.cri.programs import api_access
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.control import ControlClient, ControlServer
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
-from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.ports import PortPool
+from kube.cri.programs.processes import api_access
+from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
 from tests.actors.network.service_listeners import world as objects

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rule_syntax import parse_rule_shorthand, parse_rules
 from kube.cri.programs.rules import (
     ImageRule,

@@ -17,7 +17,7 @@ from kube import Client, Cluster, ImageRule
 from kube.api.types.core_v1 import Event, Pod, PodLogOptions, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.programs.launcher import ACCOUNT_PATH
+from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.kubelet.volumes import manager as volume_manager
 from kube.sdk.programs.program import PodProgram
 from tests.e2e.harness import READY

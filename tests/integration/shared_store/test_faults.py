@@ -11,7 +11,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from kube.cluster.control_planes import LIVENESS_KEY_PREFIX
+from kube.cluster.ownership.control_planes import LIVENESS_KEY_PREFIX
 from tests.e2e.harness import REPOSITORY
 from tests.integration.shared_store import replica
 from tests.integration.shared_store.replica import NODES, read_lines

@@ -15,8 +15,8 @@ from kube.base.clock import SystemClock
 from kube.cli.components.node import start_node
 from kube.cli.errors import CommandError
 from kube.client.http.transport import HTTPTransport
-from kube.cluster.control_planes import LIVENESS_KEY_PREFIX
-from kube.cluster.node_owner import OWNER
+from kube.cluster.ownership.control_planes import LIVENESS_KEY_PREFIX
+from kube.cluster.ownership.node_owner import OWNER
 from kube.cri.programs.rule_syntax import build_rules
 from kube.store.wal.disk import DataDirectoryError
 from tests.integration.shared_store.database import Database, build_database, wait_for_missing_files
@@ -202,7 +202,7 @@ async def test_a_standalone_node_shares_its_name_with_no_other_process():
 
 
 async def test_a_standalone_node_yields_to_a_new_owner_and_replaces_a_silent_one(monkeypatch):
-    monkeypatch.setattr("kube.cluster.node_owner.SILENCE_SECONDS", 0)
+    monkeypatch.setattr("kube.cluster.ownership.node_owner.SILENCE_SECONDS", 0)
     async with Cluster(nodes=0, listen=LISTEN) as cluster:
         async with run_standalone_node(cluster) as system:
             await cluster.client.patch("node", "a", {"metadata": {"annotations": {OWNER: "1@elsewhere:"}}})
@@ -214,7 +214,7 @@ async def test_a_standalone_node_yields_to_a_new_owner_and_replaces_a_silent_one
 
 
 async def test_a_control_plane_stops_a_node_that_a_standalone_node_has_taken(monkeypatch, caplog):
-    monkeypatch.setattr("kube.cluster.node_owner.SILENCE_SECONDS", 0)
+    monkeypatch.setattr("kube.cluster.ownership.node_owner.SILENCE_SECONDS", 0)
     async with Cluster(nodes=[*NAMED, KubeletConfig(node_name="b")], listen=LISTEN) as cluster:
         async with run_standalone_node(cluster, "other"), run_standalone_node(cluster):
             await wait_until(lambda: set(cluster.nodes) == {"b"})

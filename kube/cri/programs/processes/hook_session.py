@@ -3,10 +3,10 @@
 from typing import Final
 
 from kube.cri.programs.control import Methods
-from kube.cri.programs.hook_setup import describe_remedy
 from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.processes.hook_setup import describe_remedy
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 
 NOT_ADAPTED: Final = "NotAdapted"

@@ -22,7 +22,7 @@ from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
 from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.client.typed import TypedClient
-from kube.cluster import stale_status
+from kube.cluster.ownership import stale_status
 from kube.kubelet.node.status import LEASE_NAMESPACE
 
 OWNER: Final = "kube-actors.dev/owner"

@@ -30,7 +30,7 @@ def main() -> None:
                 os.killpg(group, signal.SIGKILL)
     sys.path += sys.argv[1:]
     try:
-        from kube.cri.programs.members import kill_members  # noqa: PLC0415  # lazy import: needed only after a crash
+        from kube.cri.programs.processes.members import kill_members  # noqa: PLC0415  # lazy import: needed only after a crash
 
         for mark in groups.values():
             kill_members(mark)

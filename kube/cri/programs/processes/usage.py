@@ -10,7 +10,7 @@ import psutil
 
 from kube.base.clock import Clock
 from kube.base.concurrency.offload import run_in_thread
-from kube.cri.programs.members import find_members
+from kube.cri.programs.processes.members import find_members
 from kube.cri.programs.running import ContainerProcessOrTask, ProcessUsage
 
 _CACHE_SECONDS: Final = 2.0

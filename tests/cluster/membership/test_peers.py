@@ -8,9 +8,9 @@ from unittest.mock import AsyncMock
 from kube import Cluster
 from kube.base.clock import LoopClock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.cluster.control_planes import CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
-from kube.cluster.peers import PeerMonitor
-from kube.cluster.restart import RestartCleanup
+from kube.cluster.membership.peers import PeerMonitor
+from kube.cluster.membership.restart import RestartCleanup
+from kube.cluster.ownership.control_planes import CONTROL_PLANES_KEY, NODE_KEY_PREFIX, ControlPlaneRegistry
 from tests.cluster.harness import (
     EPOCH,
     build_node,
@@ -19,7 +19,7 @@ from tests.cluster.harness import (
     on_virtual_time,
     open_virtual_store,
 )
-from tests.cluster.test_control_planes import register
+from tests.cluster.ownership.test_control_planes import register
 
 BARE = {"controllers": ["nodeipam"], "scheduler": False, "replicas": 1}
 

@@ -9,11 +9,11 @@ from kube.api.types.core_v1 import Endpoints, Node
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.errors import conflict, internal_error, too_many_requests
-from kube.cluster import stale_status
-from kube.cluster.node_owner import OWNER
-from kube.cluster.registration import Registration
-from kube.cluster.restart import RestartCleanup
-from kube.cluster.stored_nodes import StoredNodes
+from kube.cluster.membership.registration import Registration
+from kube.cluster.membership.restart import RestartCleanup
+from kube.cluster.membership.stored_nodes import StoredNodes
+from kube.cluster.ownership import stale_status
+from kube.cluster.ownership.node_owner import OWNER
 from tests.cluster.harness import (
     build,
     build_namespaced,
@@ -25,7 +25,7 @@ from tests.cluster.harness import (
     open_virtual_store,
     owned_by,
 )
-from tests.cluster.test_control_planes import register
+from tests.cluster.ownership.test_control_planes import register
 
 CONTROLLERS = {"nodelifecycle", "kwok", "disruption", "replicaset", "deployment"}
 POD = build_running_pod("pod", "n")

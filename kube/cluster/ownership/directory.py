@@ -11,7 +11,7 @@ from kube.actors.embedded_store import open_store
 from kube.apimachinery import serializer
 from kube.base.chance import SeededRandom
 from kube.base.private_files import write_owner_only_file
-from kube.cluster.control_planes import CONTROL_PLANES_KEY
+from kube.cluster.ownership.control_planes import CONTROL_PLANES_KEY
 from kube.store.kv import KeyValue, Store, prefix_end
 from kube.store.wal.directory import ExternalStoreError, mark_store_external, read_store_info
 from kube.store.wal.disk import DataDirectoryError, OsDisk

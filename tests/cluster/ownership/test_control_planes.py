@@ -11,7 +11,9 @@ from kube.apiserver.coordination.session import TTL, KeepAliveLeaseSession
 from kube.base.clock import LoopClock
 from kube.base.process.pids import unique_process_id
 from kube.cluster.config import default_node_config
-from kube.cluster.control_planes import (
+from kube.cluster.membership.registration import Registration
+from kube.cluster.membership.stored_nodes import StoredNodes
+from kube.cluster.ownership.control_planes import (
     CONTROL_PLANES_KEY,
     DIRECTORY_PLACE_PREFIX,
     IN_STORE_PROCESS,
@@ -19,8 +21,6 @@ from kube.cluster.control_planes import (
     ControlPlaneRegistration,
     ControlPlaneRegistry,
 )
-from kube.cluster.registration import Registration
-from kube.cluster.stored_nodes import StoredNodes
 from kube.store.errors import NoSpaceError
 from tests.cluster.harness import EPOCH, NO_SPACE, on_virtual_time, open_virtual_store
 from tests.platforms import needs

@@ -13,19 +13,20 @@ from kube.base.process.child import Process, start_process
 from kube.base.process.exit_codes import TERMINATED_EXIT_CODE
 from kube.base.process.pids import kill_group
 from kube.cri.interface import RESTART_POLICY, PodSandboxConfig, RuntimeServiceError
-from kube.cri.programs import control, hook_setup, members
-from kube.cri.programs.api_access import build_launcher_prefix
+from kube.cri.programs import control
 from kube.cri.programs.directories import PodDirectories
-from kube.cri.programs.hook_session import NOT_ADAPTED, HookSession
-from kube.cri.programs.launcher import MARK_VARIABLE
 from kube.cri.programs.log import copy_to_log
 from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.output import ProgramOutput
-from kube.cri.programs.pipes import OutputCopy
-from kube.cri.programs.process_spec import ProcessSpec
+from kube.cri.programs.processes import hook_setup, members
+from kube.cri.programs.processes.api_access import build_launcher_prefix
+from kube.cri.programs.processes.hook_session import NOT_ADAPTED, HookSession
+from kube.cri.programs.processes.launcher import MARK_VARIABLE
+from kube.cri.programs.processes.pipes import OutputCopy
+from kube.cri.programs.processes.process_spec import ProcessSpec
+from kube.cri.programs.processes.watchdog import Watchdog, can_run_scripts
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, ReadInput, WriteOutput
-from kube.cri.programs.watchdog import Watchdog, can_run_scripts
 
 _REWRITTEN: Final = "Rewritten"
 _PORT_IN_USE: Final = "PortInUse"

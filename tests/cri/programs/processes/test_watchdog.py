@@ -1,7 +1,7 @@
 import sys
 
 from kube import Cluster, ImageRule
-from kube.cri.programs import guard
+from kube.cri.programs.processes import guard
 from tests.cri.programs.workloads import build_pod
 from tests.leftovers import leaving_nothing
 from tests.store.waiting import until

@@ -6,8 +6,8 @@ from base64 import b64encode
 from pathlib import Path
 
 from kube.cri.interface import ContainerConfig
-from kube.cri.programs import launcher
-from kube.cri.programs.watchdog import can_run_scripts
+from kube.cri.programs.processes import launcher
+from kube.cri.programs.processes.watchdog import can_run_scripts
 
 
 def write_kubeconfig(

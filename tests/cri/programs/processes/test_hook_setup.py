@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from kube import ImageRule
-from kube.cri.programs import hook_setup
+from kube.cri.programs.processes import hook_setup
 
 
 @pytest.mark.parametrize(

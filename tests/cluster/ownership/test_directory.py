@@ -5,7 +5,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from kube import open_store
-from kube.cluster.directory import open_directory
+from kube.cluster.ownership.directory import open_directory
 from kube.store.wal.disk import DataDirectoryError
 from tests.cluster.harness import NO_SPACE
 

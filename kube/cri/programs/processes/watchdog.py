@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from kube.cri.programs import guard
+from kube.cri.programs.processes import guard
 
 
 def can_run_scripts() -> bool:
@@ -27,7 +27,7 @@ class Watchdog:
             return
         # On Windows, asyncio's selector loop can't start processes.
         self._process = self._process or subprocess.Popen(  # noqa: S603  # the script is part of this package
-            (sys.executable, "-I", "-S", guard.__file__, str(Path(__file__).parents[3]), *sys.path),
+            (sys.executable, "-I", "-S", guard.__file__, str(Path(__file__).parents[4]), *sys.path),
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,

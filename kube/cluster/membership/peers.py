@@ -9,13 +9,13 @@ from typing import Final
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
-from kube.cluster.control_planes import (
+from kube.cluster.membership.restart import RestartCleanup
+from kube.cluster.nodes import ClusterNodes
+from kube.cluster.ownership.control_planes import (
     IN_STORE_PROCESS,
     ControlPlaneRegistration,
     ControlPlaneRegistry,
 )
-from kube.cluster.nodes import ClusterNodes
-from kube.cluster.restart import RestartCleanup
 from kube.store.errors import StoreError
 
 POLL_SECONDS: Final = 1.0

@@ -28,12 +28,12 @@ from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions
 from kube.base.logging import USER, get_logger
 from kube.client.typed import TypedClient
-from kube.cluster import stale_status
-from kube.cluster.node_owner import OWNER
+from kube.cluster.membership.registration import Registration
+from kube.cluster.membership.stored_nodes import StoredNodes
 from kube.cluster.nodes import list_with_retry
 from kube.cluster.out_of_service import return_to_service
-from kube.cluster.registration import Registration
-from kube.cluster.stored_nodes import StoredNodes
+from kube.cluster.ownership import stale_status
+from kube.cluster.ownership.node_owner import OWNER
 from kube.sdk.webhooks.replicas import has_replica_record, remove_replicas
 
 _SIMULATED = "simulated://"

@@ -10,8 +10,8 @@ from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.coordination_v1 import Lease
 from kube.base.clock import LoopClock
-from kube.cluster import node_owner
-from kube.cluster.node_owner import OWNER
+from kube.cluster.ownership import node_owner
+from kube.cluster.ownership.node_owner import OWNER
 from tests.cluster.harness import (
     EPOCH,
     build,

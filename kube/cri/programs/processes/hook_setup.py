@@ -15,7 +15,7 @@ from kube.cri.programs.rules import ImageRule
 
 HOOK_VARIABLE: Final = "KUBE_HOOK"
 """The key of the control channel, the pod's host name, and each mount path with its volume, separated by tabs."""
-_STARTUP_DIR: Final = Path(__file__).parent / "hook" / "startup"
+_STARTUP_DIR: Final = Path(__file__).parents[1] / "hook" / "startup"
 _PYTHON_PATTERN: Final = re.compile(r"(?:python|pypy|py)[\d.]*[tw]?(?:\.exe)?", re.IGNORECASE)
 _ISOLATING_OPTION_PATTERN: Final = re.compile(r"-[bBdOPqsuv]*[EIS]\w*")
 _SHEBANG_PATTERN: Final = re.compile(r"#!(?:/bin/sh\n'''exec')?(.*)")

@@ -11,7 +11,7 @@ from kube import ImageRule
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.programs.entry_points import build_base_environment, check_references
 from kube.cri.programs.peers import PeerDirectory
-from kube.cri.programs.process_spec import ProcessSpec
+from kube.cri.programs.processes.process_spec import ProcessSpec
 
 COMMAND = {"command": [sys.executable, "/data"]}
 IMAGE = {**COMMAND, "host_image": True}

@@ -18,7 +18,7 @@ import psutil
 
 from kube.base.chance import SeededRandom
 from kube.base.process.pids import descendants, kill_all
-from kube.cri.programs.launcher import MARK_LIMIT, MARK_VARIABLE
+from kube.cri.programs.processes.launcher import MARK_LIMIT, MARK_VARIABLE
 
 _USES_FILES: Final = sys.platform not in ("linux", "win32")
 

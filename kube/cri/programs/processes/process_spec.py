@@ -6,11 +6,12 @@ from contextlib import suppress
 from functools import partial
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
-from kube.cri.programs import entry_points, hook_setup
+from kube.cri.programs import entry_points
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
-from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.processes import hook_setup
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 
 

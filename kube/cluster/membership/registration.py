@@ -20,18 +20,18 @@ from kube.base.clock import Clock
 from kube.base.process.pids import unique_process_id
 from kube.client.typed import TypedClient
 from kube.cluster.config import ClusterConfig
-from kube.cluster.control_planes import (
+from kube.cluster.nodes import list_with_retry
+from kube.cluster.ownership.control_planes import (
     DIRECTORY_PLACE_PREFIX,
     IN_STORE_PROCESS,
     ControlPlaneRegistration,
     ControlPlaneRegistry,
 )
-from kube.cluster.nodes import list_with_retry
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
-    from kube.cluster.directory import DirectoryIdentity
+    from kube.cluster.ownership.directory import DirectoryIdentity
 
 
 class Registration(Struct, kw_only=True):

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from kube.apimachinery import serializer
 from kube.base.logging import USER, get_logger
 from kube.cluster.config import default_node_config
-from kube.cluster.control_planes import NODE_KEY_PREFIX
-from kube.cluster.registration import Registration
+from kube.cluster.membership.registration import Registration
+from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.kubelet.config import KubeletConfig
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store, prefix_end
