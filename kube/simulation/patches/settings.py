@@ -50,8 +50,12 @@ _FUNCTIONS: Final = (
 _IMPORT_HOOKS: Final = ("sys.meta_path", "sys.path_hooks")
 _DEBUGGERS: Final = ("bdb", "pdb", "pydevd", "_pydevd")
 _NEW_LOGGER: Final = {"level": 0, "disabled": False, "propagate": True, "handlers": [], "filters": []}
-_SIGNALS: Final = [each for each in signal.Signals if each.name not in ("SIGINT", "SIGTERM", "SIGALRM")]
-"""Servers and pytest-timeout set the others, and ``SeededRun`` restores the first two."""
+_SIGNALS: Final = [
+    each
+    for each in signal.Signals
+    if each.name.startswith("SIG") and each.name not in ("SIGINT", "SIGTERM", "SIGALRM")
+]
+"""Servers and pytest-timeout set the others, and ``SeededRun`` restores the first two. Windows' CTRL events have no handlers."""
 _RESTORED: Final = (
     "were changed for all containers at once, until the test ended. "
     "If they need different values, run the test on real time with module:name."

@@ -62,9 +62,8 @@ def kill_members(mark: int) -> None:
 
 def _find_by_file(mark: int) -> Iterator[int]:
     """Listing open files is slow, so this skips the processes that are older than the cluster or its watchdog."""
-    if not _USES_FILES:
+    if sys.platform == "win32" or not _USES_FILES:
         return
-    assert sys.platform != "win32"
     own = psutil.Process()
     for pid in psutil.pids():
         with suppress(OSError, psutil.Error):
