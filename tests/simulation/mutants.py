@@ -24,7 +24,7 @@ RECORDED = Path(__file__).with_name("mutants.tsv")
 LIMITS = {STORE: 2000, "cluster": 100}
 """Each bug must be found by a seed up to this one."""
 PRELOADED = (
-    "kube.cluster.api",
+    "kube.apiserver.server",
     "kube.actors.controller",
     "kube.actors.elected",
     "kube.kubelet.server.streams",

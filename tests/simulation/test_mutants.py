@@ -4,6 +4,9 @@ After a change of the code, a seed is a different run. If the recorded seeds no 
 tries a few others. If they fail too, ``make mutants ARGS='--record NAME'`` searches for more.
 """
 
+import subprocess
+import sys
+
 import pytest
 
 from kube.controllers.initializers import ControllerSettings, controller_factories
@@ -33,6 +36,12 @@ def test_there_are_enough_planted_bugs_and_each_has_a_seed() -> None:
 def test_every_controller_has_a_planted_bug() -> None:
     planted = {mutant.controller for mutant in cluster_mutants.MUTANTS}
     assert set(controller_factories(ControllerSettings(root_ca=""))) - planted == set()
+
+
+def test_no_preloaded_module_imports_one_with_a_planted_bug() -> None:
+    code = f"import sys, {', '.join(mutants.PRELOADED)}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], cwd=mutants.RECORDED.parents[2], text=True)
+    assert {mutant.module for mutant in mutants.MUTANTS}.intersection(loaded.split()) == set()
 
 
 @pytest.mark.slow
