@@ -34,7 +34,8 @@ FIRST ?= 1
 # Without cached bytecode, every process that the tests start would compile the modules again.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: up test test-long test-mutants lint check generate release-check docs format install bench sim mutants guards clean
+.PHONY: up test test-long test-mutants test-wine test-like-macos
+.PHONY: lint check generate release-check docs format install bench sim mutants guards clean
 
 up: $(RUNTIME)
 	@exec $(BIN)/kube up $(ARGS)
@@ -56,12 +57,18 @@ lint: $(DEV)
 
 check: lint types-linux
 
-release-check: types-darwin types-win32 test-mutants
+# .ci/run goes first, because it installs what the others need. Wine uses one core, so the others run beside it.
+release-check:
 	REPETITIONS=all .ci/run
 	.ci/wheels
+	$(MAKE) --jobs 2 --keep-going --output-sync test-wine types-darwin types-win32 test-mutants test-like-macos
+
+test-wine:
+	.ci/wine tests
+
+test-like-macos: $(DEV)
 	.ci/like-macos $(PYTEST) -m 'not long and not slow'
 	.ci/like-macos $(PYTEST) tests/platforms/installed/first_steps.py -k orders
-	.ci/wine tests
 
 test-mutants: $(DEV)
 	$(PYTEST) -m slow tests/simulation/test_mutants.py
