@@ -58,7 +58,8 @@ def find_cluster_processes(port: int) -> list[int]:
 
     `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
     """
-    with suppress(psutil.Error, OSError):  # on macOS, only root may list sockets
+    # On macOS, only root may list sockets. On Windows, psutil reports a failure as a RuntimeError.
+    with suppress(psutil.Error, OSError, RuntimeError):
         listeners = {
             each.pid
             for each in psutil.net_connections("tcp")
