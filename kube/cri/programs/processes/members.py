@@ -55,25 +55,26 @@ def find_members(marks: Collection[int]) -> dict[int, set[int]]:
 def kill_members(mark: int) -> None:
     """Repeats the search, because a member may have forked since it was found."""
     killed: set[int] = set()
-    while os.name != "nt" and (found := {*find_members([mark])[mark], *_find_by_file(mark)} - killed):
+    while os.name != "nt" and (found := (find_members([mark])[mark] | _find_by_file(mark)) - killed):
         kill_all(found)
         killed |= found
 
 
-def _find_by_file(mark: int) -> Iterator[int]:
+def _find_by_file(mark: int) -> set[int]:
     """Listing open files is slow, so this skips the processes that are older than the cluster or its watchdog."""
-    if sys.platform == "win32" or not _USES_FILES:
-        return
-    own = psutil.Process()
-    for pid in psutil.pids():
-        with suppress(OSError, psutil.Error):
-            process = psutil.Process(pid)
-            # The host has the file open while it starts a process, and may fork in that moment.
-            if os.getsid(pid) == os.getsid(0) or process.create_time() < own.create_time():
-                continue
-            if any(each.path.endswith(f"/{mark}.mark") for each in process.open_files()):
-                yield pid
-                yield from (each.pid for each in process.children(recursive=True))
+    found: set[int] = set()
+    if sys.platform != "win32" and _USES_FILES:
+        own = psutil.Process()
+        for pid in psutil.pids():
+            with suppress(OSError, psutil.Error):
+                process = psutil.Process(pid)
+                # The host has the file open while it starts a process, and may fork in that moment.
+                if os.getsid(pid) == os.getsid(0) or process.create_time() < own.create_time():
+                    continue
+                if any(each.path.endswith(f"/{mark}.mark") for each in process.open_files()):
+                    found.add(pid)
+                    found.update(each.pid for each in process.children(recursive=True))
+    return found
 
 
 if sys.platform == "linux":
