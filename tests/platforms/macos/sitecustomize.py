@@ -22,14 +22,14 @@ class System(ModuleType):
         return "darwin" if caller.partition(".")[0] in OWN_PACKAGES else "linux"
 
 
-def start_process(self, args, *rest, start=subprocess.Popen.__init__, **options):
+def start_process(self, args, *rest, start=subprocess.Popen._execute_child, **options):
     """The watchdog's options would keep it from loading this module."""
     if isinstance(args, tuple) and args[1:3] == ("-I", "-S") and str(args[3]).endswith("guard.py"):
         args = (args[0], "-P", *args[3:])
     start(self, args, *rest, **options)
 
 
-subprocess.Popen.__init__ = start_process
+subprocess.Popen._execute_child = start_process
 
 with suppress(ImportError):  # on macOS, psutil needs no /proc
     import psutil
