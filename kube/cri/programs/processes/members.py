@@ -33,6 +33,7 @@ def open_mark_file(mark: int, directory: Path) -> Iterator[tuple[int, ...]]:
     if not _USES_FILES:
         yield ()
         return
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     # The file is unreadable, so that a search or a backup can't open it and be taken for a member.
     descriptor = os.open(directory / f"{mark}.mark", os.O_WRONLY | os.O_CREAT, 0o200)
     try:

@@ -177,8 +177,8 @@ class HostProcesses:
         program: ContainerProcessOrTask,
         stdin: int = subprocess.DEVNULL,
     ) -> Process:
-        directory = self._directories.ensure_pod_dir(pod.uid)
-        prefix = build_launcher_prefix(program.config, directory)
+        prefix = build_launcher_prefix(program.config, self._directories.ensure_pod_dir(pod.uid))
+        directory = self._directories.pod_tmpfs_dir(pod.uid)
         self._watchdog.watch_directories(self._directories.temporary)
         try:
             with members.open_mark_file(program.mark, directory) as descriptors:

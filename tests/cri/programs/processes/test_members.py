@@ -1,5 +1,6 @@
 """No process outlives its container. ``.ci/like-macos`` runs these tests with the marks of macOS."""
 
+import stat
 import sys
 from uuid import uuid4
 
@@ -57,6 +58,15 @@ async def test_a_daemon_ends_with_its_container_although_it_drops_what_it_inheri
         await cluster.client.wait_for_deletion("pod/a")
         await wait_for_daemons(tag, 1)
     await wait_for_daemons(tag, 0)
+
+
+async def test_marks_leave_no_unreadable_file_in_the_data_directory(tag, tmp_path):
+    rule = ImageRule(image="web", command=[sys.executable, "-c", PROGRAM, LOSSES["files"], tag])
+    async with Cluster(
+        programs=[rule], manifests=[build_pod("a"), build_pod("b")], data_dir=tmp_path / "data"
+    ):
+        await wait_for_daemons(tag, 2)
+    assert [each for each in (tmp_path / "data").rglob("*") if not each.lstat().st_mode & stat.S_IRUSR] == []
 
 
 async def test_a_daemon_ends_when_the_cluster_is_killed(tag):
