@@ -96,6 +96,9 @@ async def wait_for_thread(result: asyncio.Future[T]) -> T:
     try:
         return await result
     finally:
+        # An exception's traceback holds this frame, and the future holds the exception. That cycle would keep
+        # all data of the failed computation until the next garbage collection.
+        del result
         handoff.waiters -= 1
         if not handoff.waiters:
             handoff.timer.cancel()
@@ -118,6 +121,7 @@ async def run_in_thread(work: Callable[[], T]) -> T:
     try:
         return await wait_for_thread(result)
     finally:
+        del result  # as in wait_for_thread
         _PENDING_THREAD_CALLS[loop] -= 1
 
 

@@ -1,8 +1,11 @@
 """Short checks run on the loop, and long ones again in a thread."""
 
 import asyncio
+import gc
 import threading
 import time
+import weakref
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -40,6 +43,23 @@ async def test_a_short_check_stays_on_the_loop():
 async def test_a_long_check_is_repeated_elsewhere():
     first, second = await offload(check(LOOP_BUDGET // 2, LOOP_BUDGET))
     assert first == threading.get_ident() != second
+
+
+async def test_a_long_check_that_fails_frees_its_data_without_the_garbage_collector():
+    freed = threading.Event()
+
+    def refuse():
+        charge_loop_work_budget(2 * LOOP_BUDGET)
+        weakref.finalize(data := {1, 2}, freed.set)
+        raise ValueError(len(data))
+
+    gc.disable()
+    try:
+        with suppress(ValueError):
+            await offload(refuse)
+        assert await asyncio.to_thread(freed.wait, 20)
+    finally:
+        gc.enable()
 
 
 async def test_the_next_checks_of_a_long_request_do_not_begin_on_the_loop():
