@@ -2,6 +2,7 @@
 
 import pytest
 
+from kube.base.cause import Cause, because
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs import running
 from tests.actors.network.service_listeners.world import (
@@ -67,6 +68,19 @@ async def test_a_refusal_is_explained_once_unless_the_pods_are_starting(
     for _ in range(2):
         await expect_refusal(address)
     assert list_reasons(caplog) == reasons
+
+
+async def test_a_refusal_by_a_program_names_the_probe_and_not_what_opened_the_listener(
+    world, no_waits, caplog
+):
+    world.put(service(), pod("web"), ENDPOINTS)
+    world.start_pod("web", WEB_IP)
+    with because(Cause("1", "reconcile")):
+        address = await world.look_up(world.start_pod("a"))
+    await expect_refusal(address)
+    (fields,) = (each.fields for each in caplog.records if each.name.startswith("kube"))
+    assert "without a readiness probe" in fields["reason"]
+    assert "cause" not in fields
 
 
 async def test_a_connection_after_a_lookup_does_not_wait_for_endpoints(world, caplog):
