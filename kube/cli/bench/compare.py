@@ -176,7 +176,7 @@ def compare(before: Result, after: Result) -> Result:
         != _format_change(first, second, is_paired=False)
         for first, second, *_ in changes
     ):
-        notes.append(PAIRED_CHANGE)
+        notes.insert(0, PAIRED_CHANGE)
     doubts = {each.doubt for each in changes}
     if "too few runs" in doubts:
         notes.append(f"To tell a change from noise, a row needs {LEAST_RUNS} runs or turns on each side.")

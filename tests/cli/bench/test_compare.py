@@ -113,6 +113,11 @@ def test_samples_are_paired_only_if_they_are_of_the_same_turns(first, second, ch
     assert (compare.PAIRED_CHANGE in compare.compare(first, second).notes) == (change == "+50.0 %")
 
 
+def test_a_change_that_disagrees_with_its_columns_is_explained_right_below_the_table():
+    first, second = run(2, 4, 8, alternation="x", notes=["other"]), run(3, 3, 13, alternation="x")
+    assert compare.compare(first, second).notes[:2] == [compare.PAIRED_CHANGE, "other"]
+
+
 @pytest.mark.parametrize(
     ("fields", "advice"),
     [
