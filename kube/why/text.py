@@ -25,7 +25,7 @@ _NODE_COMPARISON_LABELS: Final = ("chosen", "asked about", "next best")
 
 def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
     """Yields the output lines, without control characters. Lines are wrapped at ``width`` unless a single
-    word is longer. ``other`` names a node to compare with the pod's node.
+    word or command is longer. ``other`` names a node to compare with the pod's node.
     """
     for line in _format_answer_lines(answer, width, other):
         yield "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
@@ -92,11 +92,19 @@ def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
 def _format_findings(found: Iterable[Finding], width: int) -> Iterator[str]:
     for finding in found:
         yield ""
-        yield from _wrap(f"{finding.reason}: {finding.text}", width, subsequent_indent="  ")
+        yield from _wrap_except_command(f"{finding.reason}: {finding.text}", width, "  ")
         for line in finding.lines:
             yield f"  | {line}"[:width]
         if finding.advice:
-            yield from _wrap(f"  What to do: {finding.advice}", width, subsequent_indent="    ")
+            yield from _wrap_except_command(f"  What to do: {finding.advice}", width, "    ")
+
+
+def _wrap_except_command(text: str, width: int, indent: str) -> list[str]:
+    """A command at the end gets one line, without a period, so that it can be pasted."""
+    start, found, arguments = text.rpartition(": kubectl ")
+    if not found or ". " in arguments:
+        return _wrap(text, width, subsequent_indent=indent)
+    return [*_wrap(f"{start}:", width, subsequent_indent=indent), f"{indent}kubectl {arguments.rstrip('.')}"]
 
 
 def _format_scheduling_decision(made: SchedulingDecisionSummary, width: int, other: str) -> Iterator[str]:

@@ -70,7 +70,8 @@ def test_help_names_every_command(tmp_path: Path) -> None:
         pytest.param(["scheduler"], "Missing option '--kubeconfig'", id="no API server"),
         pytest.param(
             ["up", "--port", "0", "--kubeconfig", "k", "--leader-elect-lease-duration=5s"],
-            "leaseDuration must be greater than renewDeadline",
+            "leaseDuration must be greater than renewDeadline. Change one of --leader-elect-lease-duration=5s, "
+            "--leader-elect-renew-deadline=10s",
             id="lease too short",
         ),
         pytest.param(

@@ -85,4 +85,7 @@ def build_election_config(
     try:
         return ElectionConfig(lease_duration, renew_deadline, retry_period)
     except ValueError as error:
-        raise click.UsageError(f"leader election: {error}") from None
+        raise click.UsageError(
+            f"leader election: {error}. Change one of --leader-elect-lease-duration={lease_duration:g}s, "
+            f"--leader-elect-renew-deadline={renew_deadline:g}s and --leader-elect-retry-period={retry_period:g}s"
+        ) from None

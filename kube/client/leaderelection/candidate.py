@@ -39,7 +39,7 @@ class ElectionConfig(Struct, frozen=True):
         if self.lease_duration <= self.renew_deadline:
             raise ValueError("leaseDuration must be greater than renewDeadline")
         if self.renew_deadline <= JITTER * self.retry_period:
-            raise ValueError("renewDeadline must be greater than retryPeriod*JitterFactor")
+            raise ValueError(f"renewDeadline must be greater than retryPeriod*JitterFactor ({JITTER})")
         if self.lease_duration < 1 or self.renew_deadline <= 0 or self.retry_period <= 0:
             raise ValueError("leaseDuration, renewDeadline and retryPeriod must be greater than zero")
 
