@@ -6,8 +6,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-import psutil
-
 LIMIT = 0.15
 """The machine counts as busy if other processes use a larger fraction of its CPUs."""
 _LEAST_SECONDS = 0.2
@@ -58,6 +56,8 @@ def find_cluster_processes(port: int) -> list[int]:
 
     `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
     """
+    import psutil  # noqa: PLC0415  # --against imports this module in the venv of a release that may lack psutil
+
     # On macOS, only root may list sockets. On Windows, psutil reports a failure as a RuntimeError.
     with suppress(psutil.Error, OSError, RuntimeError):
         listeners = {

@@ -60,6 +60,8 @@ def test_the_worker_needs_no_module_that_an_earlier_release_may_lack(tmp_path, m
     (tmp_path / "kube/base").mkdir(parents=True)
     for name in ("__init__", "base/__init__", "base/clock"):
         (tmp_path / f"kube/{name}.py").touch()
+    for name in ("a2wsgi", "greenlet", "psutil", "time_machine", "uvicorn"):  # dependencies of later releases
+        (tmp_path / f"{name}.py").write_text("raise ImportError")
     monkeypatch.setenv(CURRENT_PACKAGE, str(REPOSITORY / "kube"))
     program = f"import sys; sys.path[:0] = {[str(tmp_path), str(REPOSITORY)]!r}; import benchmarks.worker"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
