@@ -77,7 +77,8 @@ def test_no_text_takes_long(unit: str) -> None:
     """One long text costs about as much as 32 short ones of the same total length, and not 32 times as much.
 
     ``re`` does not count its steps, so this compares two processor times. The machine's speed cancels out, and
-    noise would have to hit the long text ten times in a row.
+    noise would have to hit the long text ten times in a row. Each round makes more calls, because Windows counts
+    processor time in ticks of up to 16 ms, and equal rounds can fall into step with them.
     """
 
     def seconds(accepts: Callable[[str], bool], length: int, calls: int) -> float:
@@ -85,7 +86,10 @@ def test_no_text_takes_long(unit: str) -> None:
         return timeit.timeit(lambda: accepts(text), timer=time.thread_time, number=calls)
 
     def is_superlinear(accepts: Callable[[str], bool]) -> bool:
-        return all(seconds(accepts, 8000, 1) > 6 * seconds(accepts, 250, 32) + 0.002 for _ in range(10))
+        return all(
+            seconds(accepts, 8000, calls) > 6 * seconds(accepts, 250, 32 * calls) + 0.002 * calls
+            for calls in range(1, 21, 2)
+        )
 
     assert [name for name, accepts in FORMATS.items() if is_superlinear(accepts)] == []
 
