@@ -40,15 +40,17 @@ def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> 
     """Returns the earlier and the later version, or None if nothing is compared. Raises UsageError."""
     if names in (["run"], ["operator"]):
         arguments = ["--runs=1", *arguments]  # the turns repeat them
-    if names == ["run"] and options.baseline is None:
-        if options.against and any(word.startswith("--kubeconfig") for word in arguments):
-            raise click.UsageError(
-                "--against starts clusters of its own, so it can't be used with --kubeconfig"
-            )
-        if sides := _choose_clusters(arguments):
-            if options.against:
-                raise click.UsageError("--against can't be used with two sets of --up options")
-            return sides
+    # An operator's command may have a --kubeconfig flag of its own.
+    if (
+        options.against
+        and names != ["operator"]
+        and any(word.startswith("--kubeconfig") for word in arguments)
+    ):
+        raise click.UsageError("--against starts clusters of its own, so it can't be used with --kubeconfig")
+    if names == ["run"] and options.baseline is None and (sides := _choose_clusters(arguments)):
+        if options.against:
+            raise click.UsageError("--against can't be used with two sets of --up options")
+        return sides
     if options.baseline is None:
         if options.against:
             other = python_of(options.against)

@@ -115,6 +115,8 @@ def test_the_completed_turns_are_saved_if_a_later_one_fails():
         ("run w --up= --up= --baseline old", "only be used with kube bench operator"),
         ("run w --up= --up= --against old", "two sets of --up"),
         ("run w --kubeconfig=a --against old", "starts clusters of its own"),
+        ("apiserver/list --kubeconfig a --against old", "starts clusters of its own"),
+        ("apiserver/get --kubeconfig=a --against old", "starts clusters of its own"),
         ("run w --against old", "neither a virtual environment"),
         ("run w --up= --up= --up=", "name two clusters"),
         ("run w --up= --context=a --context=b", "name two clusters"),
