@@ -39,7 +39,7 @@ from kube.client.leaderelection.candidate import ElectionConfig
 from kube.cluster.ownership.control_planes import IN_STORE_PROCESS
 from kube.cri.programs.rules import ImageRule
 from kube.etcd.client.config import Etcd3Config
-from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, NODE_PREFIX, KubeletConfig
+from kube.kubelet.config import NODE_PREFIX, KubeletConfig
 from kube.sdk.programs.program import PodProgram
 from kube.store.kv import Store
 from kube.tracing.options import TracingOptions
@@ -633,5 +633,4 @@ def default_node_config(number: int, grace_period: float = 50.0, runtime: str = 
         # Upstream's defaults have the same ratio: a 40 s Lease for a 50 s grace period.
         node_lease_duration_seconds=max(1, min(40, int(grace_period * 0.8))),
         node_status_update_frequency=min(10.0, grace_period / 5),
-        eviction_hard=EVICTION_ON_SHARED_DISKS,
     )

@@ -36,11 +36,6 @@ DEFAULT_EVICTION_HARD: Final[Mapping[str, str]] = {
     "imagefs.inodesFree": "5%",
 }
 
-EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi", "imagefs.available": "1Gi"}
-"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts, because a small
-percentage of a large disk can still be plenty of free space.
-"""
-
 
 class ExtraMount(msgspec.Struct, frozen=True):
     """Mounts a host path into a node that runs real containers, so that hostPath and local volumes can use it."""
@@ -119,7 +114,9 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     node_status_max_images: int = 50
     """The maximum number of images in the Node status, which lists the largest ones."""
     eviction_hard: Mapping[str, str] = EMPTY_MAP
-    """Hard eviction thresholds for a real node, which override entries of DEFAULT_EVICTION_HARD."""
+    """Hard eviction thresholds for a real node, such as ``{"nodefs.available": "10%"}``. Other signals keep
+    Kubernetes' default thresholds, but those for disk space are capped at 1 GiB.
+    """
     runtime_handlers: tuple[RuntimeHandler, ...] = ()
     """The runtime handlers that a RuntimeClass can select, for a node with real containers."""
     static_pod_path: str = ""

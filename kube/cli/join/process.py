@@ -40,7 +40,7 @@ from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
-from kube.kubelet.config import EVICTION_ON_SHARED_DISKS, KubeletConfig
+from kube.kubelet.config import KubeletConfig
 from kube.tracing.options import TracingOptions
 
 SIGN_SECONDS: Final = 60.0
@@ -121,12 +121,7 @@ def _build_kubelet_config(wanted: JoinOptions) -> KubeletConfig:
     """Builds the node's kubelet configuration from the join options. Raises CommandError."""
     try:
         node_ip = wanted.node_ip or find_local_address(wanted.server)
-        return KubeletConfig(
-            node_name=wanted.name,
-            node_ip=node_ip,
-            runtime=wanted.runtime,
-            eviction_hard=EVICTION_ON_SHARED_DISKS,
-        )
+        return KubeletConfig(node_name=wanted.name, node_ip=node_ip, runtime=wanted.runtime)
     except ValueError as error:
         raise CommandError(str(error)) from None
 

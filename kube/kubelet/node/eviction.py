@@ -17,6 +17,7 @@ from kube.api.helpers.taints import NO_SCHEDULE, tolerates_taint
 from kube.api.types.core_v1 import Pod, PodCondition, PodStatus, Taint
 from kube.apimachinery.quantity import Quantity, QuantityFormat, format_quantity, parse_quantity
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.kubelet.config import DEFAULT_EVICTION_HARD
 from kube.kubelet.containers.linux_resources import is_critical_pod
 from kube.kubelet.node.admission import PodAdmissionRejection
 
@@ -34,6 +35,10 @@ _SIGNALS: Final = {
 }
 """Maps each eviction signal to the resource that it measures and the node condition that it sets. The entries
 are in priority order.
+"""
+_MAX_DEFAULT_DISK_THRESHOLD: Final = 2**30
+"""Caps the default thresholds for disk space. A node shares its disk with the host, where 15 % can be many
+gigabytes that a developer doesn't have free.
 """
 
 
@@ -67,12 +72,16 @@ def check_node_pressure(pod: Pod, pressures: Collection[str]) -> PodAdmissionRej
 
 
 def find_starved_resources(
-    observed: Mapping[str, SignalObservation], thresholds: Mapping[str, str]
+    observed: Mapping[str, SignalObservation], overrides: Mapping[str, str]
 ) -> list[StarvedResource]:
+    """Compares each signal with its threshold in ``overrides``, or else with its default threshold."""
+    thresholds = {**DEFAULT_EVICTION_HARD, **overrides}
     found = []
     for signal, (resource, condition) in _SIGNALS.items():
         if signal in observed and signal in thresholds:
             seen, limit = observed[signal], _resolve_threshold(thresholds[signal], observed[signal].capacity)
+            if resource == STORAGE and signal not in overrides:
+                limit = min(limit, _MAX_DEFAULT_DISK_THRESHOLD)
             if seen.available < limit:
                 found.append(StarvedResource(resource, condition, limit, seen.available))
     return found

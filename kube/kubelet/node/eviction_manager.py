@@ -16,7 +16,6 @@ from kube.cri.disk_usage import measure_disk_usage
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import PodSandboxStats
 from kube.kubelet import events
-from kube.kubelet.config import DEFAULT_EVICTION_HARD
 from kube.kubelet.containers.linux_resources import is_critical_pod
 from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.container_manager import ContainerManager
@@ -103,8 +102,7 @@ class EvictionManager:
         await self._free_images()
 
     async def _find_starved_resources(self) -> list[StarvedResource]:
-        thresholds = {**DEFAULT_EVICTION_HARD, **self._state.config.eviction_hard}
-        return find_starved_resources(await self._observe_signals(), thresholds)
+        return find_starved_resources(await self._observe_signals(), self._state.config.eviction_hard)
 
     async def _observe_signals(self) -> dict[str, SignalObservation]:
         amounts, (running, most) = read_meminfo(), read_pid_usage()

@@ -1,9 +1,10 @@
 """Which pod goes when a resource of the node runs out."""
 
+import pytest
+
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
-from kube.kubelet.config import DEFAULT_EVICTION_HARD, EVICTION_ON_SHARED_DISKS
 from kube.kubelet.node.eviction import (
     SignalObservation,
     check_node_pressure,
@@ -30,7 +31,7 @@ def test_thresholds_are_amounts_or_shares() -> None:
         "imagefs.available": SignalObservation(149 * MIB, 1000 * MIB),
         "imagefs.inodesFree": SignalObservation(49, 1000),
     }
-    found = find_starved_resources(observed, DEFAULT_EVICTION_HARD)
+    found = find_starved_resources(observed, {})
     assert [(each.resource, each.condition) for each in found] == [
         ("memory", "MemoryPressure"),
         ("ephemeral-storage", "DiskPressure"),
@@ -38,23 +39,24 @@ def test_thresholds_are_amounts_or_shares() -> None:
     ]
 
 
-def test_nodes_on_somebodys_machine_leave_a_nearly_full_disk_alone() -> None:
-    thresholds = {**DEFAULT_EVICTION_HARD, **EVICTION_ON_SHARED_DISKS}
-    disks = ("nodefs.available", "imagefs.available")
-    assert (
-        find_starved_resources(
-            {disk: SignalObservation(1025 * MIB, 10**6 * MIB) for disk in disks}, thresholds
-        )
-        == []
-    )
-    assert (
-        len(
-            find_starved_resources(
-                {disk: SignalObservation(1023 * MIB, 10**6 * MIB) for disk in disks}, thresholds
-            )
-        )
-        == 2
-    )
+@pytest.mark.parametrize(
+    ("signal", "capacity", "overrides", "threshold"),
+    [
+        ("nodefs.available", 250_000, {}, 1024),
+        ("imagefs.available", 250_000, {}, 1024),
+        ("nodefs.available", 500, {}, 50),
+        ("imagefs.available", 500, {}, 75),
+        ("nodefs.available", 250_000, {"nodefs.available": "10%"}, 25_000),
+        ("imagefs.available", 250_000, {"nodefs.available": "10%"}, 1024),
+        ("imagefs.available", 250_000, {"imagefs.available": "2Gi"}, 2048),
+    ],
+)
+def test_only_default_disk_thresholds_are_capped_at_one_gibibyte(signal, capacity, overrides, threshold):
+    def starved(available):
+        return find_starved_resources({signal: SignalObservation(available, capacity * MIB)}, overrides)
+
+    assert starved(threshold * MIB) == []
+    assert [each.threshold for each in starved(threshold * MIB - 1)] == [threshold * MIB]
 
 
 def test_under_pressure_a_node_refuses_new_pods() -> None:
@@ -79,9 +81,7 @@ def test_pods_above_their_request_go_first_then_those_of_low_priority() -> None:
 
 
 def test_the_message_names_the_containers_that_use_too_much() -> None:
-    (found,) = find_starved_resources(
-        {"memory.available": SignalObservation(50 * MIB, 1000 * MIB)}, DEFAULT_EVICTION_HARD
-    )
+    (found,) = find_starved_resources({"memory.available": SignalObservation(50 * MIB, 1000 * MIB)}, {})
     assert eviction_message(found, pod("a", "10Mi"), {"main": 90 * MIB}) == (
         "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "
         "Container main was using 90Mi, request is 10Mi, has larger consumption of memory. "
