@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from kube.etcd.backup.bolt.reader import BoltDatabase, CorruptFileError, read_newest_meta_page
 from kube.etcd.backup.bolt.writer import BulkWriter
+from kube.etcd.backup.crc32c import Crc32c
 from kube.etcd.backup.etcd_schema import (
     KEY,
     EtcdState,
@@ -166,18 +167,18 @@ def backup_status(path: Path) -> BackupStatus:
 
 
 def _compute_status(database: BoltDatabase, *, has_digest: bool) -> BackupStatus:
-    import google_crc32c  # noqa: PLC0415  # lazy import: only this command needs the module
-
-    crc = keys = revision = 0
+    crc = Crc32c()
+    keys = revision = 0
     for name, bucket in database.buckets():
-        crc = google_crc32c.extend(crc, name)
+        crc.update(name)
         key = b""
         for key, value in bucket.items():
-            crc = google_crc32c.extend(google_crc32c.extend(crc, bytes(key)), bytes(value))
+            crc.update(key)
+            crc.update(value)
             keys += 1
         if name == KEY and key:
             revision, _ = parse_revision_key(key)
-    return BackupStatus(crc, revision, keys, database.size, has_digest)
+    return BackupStatus(crc.finish(), revision, keys, database.size, has_digest)
 
 
 _ARCHIVE_SIGNATURES: Final = (
