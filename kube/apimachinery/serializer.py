@@ -14,7 +14,7 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from kube.apimachinery import errors, quantity, time
-from kube.apimachinery.errors import ApiError
+from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json import exact_decoder
 from kube.apimachinery.json import text as jsontext
@@ -95,6 +95,14 @@ def ensure_decoder(kind: type[T]) -> type[T]:
     """
     _DECODERS[kind]
     return kind
+
+
+def encode_input(value: Any) -> bytes:
+    """Encodes a value of unknown depth. Raises ApiError (400) if it is nested too deeply, or contains itself."""
+    try:
+        return jsontext.require_limited_depth(encode(value))
+    except (RecursionError, jsontext.JsonLimitError):
+        raise bad_request(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 
 def is_json_equal(new: Any, old: Any) -> bool:

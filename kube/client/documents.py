@@ -69,10 +69,10 @@ def parse_manifest_documents(
             if room < 0:
                 raise _error_at(text, start, EXCESSIVE_ALIASING)
             if found != b"null":
-                yield ManifestDocument(found, text, start)
+                yield ManifestDocument(jsontext.require_limited_depth(found), text, start)
     except (texts.EncodingError, YamlError) as error:
         raise DocumentError(str(error)) from None
-    except RecursionError:
+    except (jsontext.JsonLimitError, RecursionError):
         raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 

@@ -83,7 +83,7 @@ def _validate_and_copy(obj: T, field_validation: str) -> T:
     DecodeError if ``field_validation`` is Strict.
     """
     try:
-        decoded = serializer.decode_strict(type(obj), serializer.encode(obj), encoded=True)
+        decoded = serializer.decode_strict(type(obj), serializer.encode_input(obj), encoded=True)
     except serializer.DecodeError:
         return deep_copy(obj)  # retry with the non-strict decoder, which accepts larger numbers
     if decoded.problems and field_validation == serializer.STRICT:

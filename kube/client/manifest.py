@@ -13,7 +13,6 @@ from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.version import GroupVersionKind
 from kube.apimachinery.yaml.remedies import find_ascii_lookalike
 from kube.client.documents import DocumentError, parse_manifest_documents
@@ -51,8 +50,6 @@ def parse_manifest_objects(
         for document in parse_manifest_documents(text):
             try:
                 found += decode_json_manifest(document.json, resources)
-            except RecursionError:
-                raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
             except ValueError as error:
                 line = document.find_line(error.steps if isinstance(error, InvalidManifestFieldError) else ())
                 raise bad_request(f"error decoding {source}: line {line}: {error}") from None

@@ -569,7 +569,7 @@ def _encode_patch(
             name = "strategic" if of.type_reference.startswith(_BUILT_IN_MODULE_PREFIX) else "merge"
     elif name not in PATCH_TYPES:
         raise ValueError(f"the type of a patch is one of {', '.join(PATCH_TYPES)}, not {name!r}")
-    data = patch if isinstance(patch, bytes) else serializer.encode(patch)
+    data = patch if isinstance(patch, bytes) else serializer.encode_input(patch)
     return Patch(PATCH_TYPES[name], data)
 
 

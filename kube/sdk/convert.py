@@ -103,7 +103,7 @@ def get_type_meta(data: Mapping[str, Any]) -> tuple[str, str]:
 def decode_dict(data: Mapping[str, Any], objects: ObjectHandler) -> Any:
     """Decodes a dict strictly. Raises ApiError (400) for unknown fields and invalid values."""
     try:
-        decoded = objects.decode_strict(serializer.encode(data), serializer.STRICT, encoded=True)
+        decoded = objects.decode_strict(serializer.encode_input(data), serializer.STRICT, encoded=True)
         if not decoded.problems:
             return decoded.object
         why = serializer.strict_decoding_message(decoded.problems)

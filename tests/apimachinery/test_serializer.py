@@ -295,7 +295,7 @@ def test_strict_failure_lists_the_problems():
         ("[]", "json: cannot unmarshal array into Go value of type test_serializer.Thing"),
         ("{", "unexpected end of JSON input"),
         ('{"spec":{"nested":' * 100_000, "exceeded max depth"),
-        ('{"spec":{"extra":' + "[" * 100_000 + "]" * 100_000 + "}}", "exceeded max depth"),
+        ('{"spec":{"extra":' + "[" * 500, "exceeded max depth"),
     ],
     ids=lambda value: value[:60],
 )

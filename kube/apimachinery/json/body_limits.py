@@ -9,12 +9,12 @@ managedFields entry therefore cannot make a large spec exceed a limit.
 
 import re
 from collections import Counter
-from itertools import accumulate
 from typing import Final, NamedTuple
 
 import msgspec
 
 from kube.apimachinery.errors import ApiError, bad_request, request_entity_too_large
+from kube.apimachinery.json.depth import MAX_DEPTH, count_brackets_deeper_than, strip_escapes
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, require_float64_range
 from kube.base.concurrency.cost import charge_loop_work_budget
 
@@ -38,11 +38,6 @@ MAX_OBJECTS_OF_PODS: Final = 15_000
 MAX_FIELD_NAMES: Final = 20_000
 """The maximum number of distinct field names and map keys. Real manifests have up to 600."""
 
-MAX_DEPTH: Final = 400
-"""The maximum nesting depth. Real manifests have up to 40 levels. Kubernetes allows 10,000, which would
-overflow Python's stack.
-"""
-
 COUNT_THRESHOLD_BYTES: Final = 200_000
 """Bodies up to this size are only checked for nesting depth, because they are too small to exceed the other
 limits.
@@ -53,12 +48,6 @@ _MAX_STORABLE_FIELD_NAMES: Final = 200_000
 
 _SPLIT_BATCH_SIZE: Final = 20_000
 """The number of quotes to split at in one batch. Must be even, or a batch could end inside a JSON string."""
-
-_DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
-"""Maps each bracket to its change in nesting depth. The values are offset by one (2 for opening, 0 for
-closing), because a byte can't be negative.
-"""
-_NON_BRACKET_BYTES: Final = bytes(set(range(256)) - set(b"[{]}"))
 
 _THREE_DIGITS: Final = re.compile(rb"[0-9]{3}")
 _LONG_INTEGER: Final = re.compile(rb"(?<![0-9.eE+-])-?[0-9]{309,}+(?![.eE])")
@@ -77,10 +66,7 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
     """
     if len(data) > COUNT_THRESHOLD_BYTES:
         _enforce_count_limits(data, stored, max_nested_json_objects)
-    if _count_brackets_deeper_than(data, MAX_DEPTH) and _count_too_deep_brackets(
-        data
-    ) > _count_too_deep_brackets(stored):
-        raise bad_request(MAX_DEPTH_EXCEEDED)
+    _enforce_depth_limit(data, stored)
     # An integer that overflows float64 has over 300 digits. In a sample of every 100th byte, it shows up as
     # three digits in a row.
     if _THREE_DIGITS.search(data[::100]):
@@ -89,9 +75,20 @@ def enforce_body_limits(data: bytes, max_nested_json_objects: int = MAX_OBJECTS,
 
 def enforce_limits_after_patch(new: bytes, old: bytes, max_nested_json_objects: int = MAX_OBJECTS) -> None:
     """Checks a patched object with ``enforce_body_limits``."""
-    # Skip a small object that has not grown.
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         enforce_body_limits(new, max_nested_json_objects, old)
+    else:  # a small object that has not grown may still be deeper, because a JSON patch can move its parts
+        _enforce_depth_limit(new, old)
+
+
+def _enforce_depth_limit(data: bytes, stored: bytes) -> None:
+    if data.count(b"{") + data.count(b"[") <= MAX_DEPTH:
+        return
+    charge_loop_work_budget(len(data))
+    if not count_brackets_deeper_than(data, MAX_DEPTH):
+        return
+    if _count_too_deep_brackets(data) > _count_too_deep_brackets(stored):
+        raise bad_request(MAX_DEPTH_EXCEEDED)
 
 
 def max_json_values_for_update(stored: bytes) -> int:
@@ -188,7 +185,7 @@ def _count_body_and_metadata_elements(
 def _count_json_elements(data: bytes) -> _JsonElementCounts:
     names: Counter[bytes] = Counter()
     values = objects = 0
-    rest = _strip_escapes(data)
+    rest = strip_escapes(data)
     while rest:
         # Split in batches, so that the GIL is not held for long.
         *parts, rest = rest.split(b'"', _SPLIT_BATCH_SIZE)
@@ -215,17 +212,8 @@ def _count_too_deep_brackets(data: bytes) -> int:
     3 levels higher.
     """
     _, managed = _extract_raw_metadata(data)
-    others = _count_brackets_deeper_than(data, MAX_DEPTH) - _count_brackets_deeper_than(
-        managed, MAX_DEPTH - 2
-    )
-    return others + _count_brackets_deeper_than(managed, MAX_DEPTH + 3)
-
-
-def _count_brackets_deeper_than(data: bytes, depth: int) -> int:
-    if data.count(b"{") + data.count(b"[") <= depth:
-        return 0
-    steps = _strip_strings(data).translate(_DEPTH_DELTAS, _NON_BRACKET_BYTES)
-    return sum(map(depth.__lt__, accumulate(steps, lambda level, step: level + step - 1, initial=0)))
+    others = count_brackets_deeper_than(data, MAX_DEPTH) - count_brackets_deeper_than(managed, MAX_DEPTH - 2)
+    return others + count_brackets_deeper_than(managed, MAX_DEPTH + 3)
 
 
 def _reject_overflowing_integers(data: bytes, stored: bytes) -> None:
@@ -239,8 +227,4 @@ def _reject_overflowing_integers(data: bytes, stored: bytes) -> None:
 
 def _strip_strings(data: bytes) -> bytes:
     charge_loop_work_budget(len(data))
-    return b"".join(_strip_escapes(data).split(b'"')[::2])
-
-
-def _strip_escapes(data: bytes) -> bytes:
-    return data.replace(rb"\\", b"").replace(rb"\"", b"")
+    return b"".join(strip_escapes(data).split(b'"')[::2])

@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.apimachinery.gofmt import quote
+from kube.apimachinery.json.depth import is_too_deep
 
 JsonTree = Any
 
@@ -46,6 +47,13 @@ def require_float64_range(text: str) -> None:
     """Raises JsonSyntaxError if the number overflows a float64, so that Go clients could not decode it."""
     if math.isinf(float(text)):
         raise JsonLimitError(f"json: cannot unmarshal number {text} into Go value of type float64")
+
+
+def require_limited_depth(data: bytes) -> bytes:
+    """Returns the JSON, or raises JsonLimitError if it is nested too deeply."""
+    if is_too_deep(data):
+        raise JsonLimitError(MAX_DEPTH_EXCEEDED)
+    return data
 
 
 def _parse_float(text: str) -> float:
@@ -105,6 +113,7 @@ def parse_json_losslessly(data: bytes) -> JsonTree:
         _ENCODE(tree)  # raises UnicodeEncodeError for lone surrogates, which Go replaces
         return tree
     except json.JSONDecodeError as error:
+        require_limited_depth(data)
         raise JsonSyntaxError(_to_go_error_message(_reparse_with_raw_bytes(error, data))) from None
     except RecursionError:
         raise JsonLimitError(MAX_DEPTH_EXCEEDED) from None

@@ -28,7 +28,7 @@ def client_side_applied_fields(
     if not text:
         return None
     try:
-        applied = jsontext.parse_json(text.encode())
+        applied = jsontext.parse_json(jsontext.require_limited_depth(text.encode()))
     except JsonSyntaxError:
         return None
     if not isinstance(applied, dict) or applied.get("apiVersion") != api_version:

@@ -18,6 +18,7 @@ from kube.apimachinery.field import Path
 from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
+from kube.apimachinery.json.depth import is_too_deep
 from kube.apimachinery.json.text import JsonTree, json_type_name
 from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.patch import json_patch, merge, strategic
@@ -218,6 +219,8 @@ def _operation_index(problem: str) -> int:
 def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
     charge_loop_work_budget(2 * len(patch.data))
+    if is_too_deep(patch.data):  # a patch from this process has not passed the limits of HTTP bodies
+        raise errors.bad_request(jsontext.MAX_DEPTH_EXCEEDED)
     strict = mode != serializer.IGNORE
     prefix = "error decoding patch: " if strict and patch.type in _SCHEMALESS_PATCH_TYPES else ""
     try:

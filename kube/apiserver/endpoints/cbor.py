@@ -17,7 +17,8 @@ import cbor2
 import msgspec
 
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.json.body_limits import MAX_DEPTH, MAX_VALUES, too_many_values_error
+from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values_error
+from kube.apimachinery.json.depth import MAX_DEPTH
 from kube.apimachinery.json.text import parse_json
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept, parse_media_type
 from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpResponse, HttpStream

@@ -110,11 +110,10 @@ class EvaluationPlanner:
         return CompiledEvalStep(access.build_index_access(step.run, key.run), step.cost + key.cost + 1)
 
     def plan_conditional(self, node: syntax.Call) -> CompiledEvalStep:
-        condition, *branches = node.arguments
+        condition, if_true, if_false = node.arguments
         decided = self.plan_node(condition)
-        then, otherwise = (
-            self.compile_operand(branch).with_json_to_cel_conversion(branch.type) for branch in branches
-        )
+        then = self.compile_operand(if_true).with_json_to_cel_conversion(if_true.type)
+        otherwise = self.compile_operand(if_false).with_json_to_cel_conversion(if_false.type)
         test = wrap_with_bool_check(decided.run, condition.type)
 
         def run(frame: Frame) -> Any:
@@ -157,7 +156,7 @@ class EvaluationPlanner:
     def plan_logical_operator(self, node: syntax.Call) -> CompiledEvalStep:
         """Plans `&&` or `||`. An error in one operand is ignored if another operand decides the result."""
         decisive = node.function == "_||_"
-        steps = [self.plan_node(argument) for argument in node.arguments]
+        steps = list(map(self.plan_node, node.arguments))  # a comprehension would take a stack frame
         costs = [0, *(step.cost for step in steps[1:])]
         tests = [
             wrap_with_bool_check(step.run, argument.type)

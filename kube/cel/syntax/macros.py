@@ -228,6 +228,10 @@ _COMPREHENSION_MACROS: Final = {
 _OPTIONAL_MACROS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 
+_MAX_COPIED_DEPTH: Final = 50
+"""``deepcopy`` takes about ten stack frames for each level of a tree."""
+
+
 def _expand_optional_map(
     position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]
 ) -> syntax.Node:
@@ -236,6 +240,8 @@ def _expand_optional_map(
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"
         raise MacroError(variable.position, message)
+    if syntax.is_deeper_than(target, _MAX_COPIED_DEPTH):
+        raise MacroError(position, "max recursion depth exceeded")
     make = _AstNodeFactory(position)
     value = syntax.Call(position, "value", [], copy.deepcopy(target))
     bound = _build_variable_binding_node(make, variable.name, value, body)

@@ -1,10 +1,11 @@
 """Parses an expression into a syntax tree, with the same error messages as cel-go.
 
-Binary operators are kept on an explicit stack, so that only brackets, arguments and `?:` need recursion.
+A grammar rule is a generator that yields each nested expression, and is sent its tree. So the 250 levels that
+Kubernetes allows take no more of Python's stack than one.
 """
 
-from collections.abc import Callable
-from typing import Any, Final
+from collections.abc import Callable, Generator
+from typing import Any, Final, TypeAlias, TypeVar
 
 from kube.cel.errors import CompileIssue, build_compile_error
 from kube.cel.syntax import literals
@@ -14,8 +15,13 @@ from kube.cel.syntax.macros import MacroError, expand_cel_bind_macro, expand_mac
 from kube.cel.syntax.stream import ParseAborted, TokenStream, format_expected_tokens
 from kube.cel.syntax.words import RESERVED
 
+T = TypeVar("T")
+_Rule: TypeAlias = Generator[Any, syntax.Node, T]
+
 _MAX_SOURCE_LENGTH: Final = 100_000
 _MAX_DEPTH: Final = 250
+_MAX_TREE_DEPTH: Final = 270
+"""Unlike ``_MAX_DEPTH``, this counts every kind of node. The later passes take three stack frames for each."""
 _BINARY_OPERATORS: Final = {
     "||": (1, "_||_"),
     "&&": (2, "_&&_"),
@@ -42,45 +48,59 @@ def parse(source: str, *, binds: bool = False) -> syntax.Node:
     parser = _Parser(tokens, issues)
     parser.binds = binds
     try:
-        tree = parser.parse_expression()
+        tree = parser.run()
         if parser.token.kind != "EOF":
             parser.skip_unexpected_token("<EOF>", ("EOF",))
     except ParseAborted:
         pass
-    except RecursionError:
-        issues.append(CompileIssue(-1, f"expression recursion limit exceeded: {_MAX_DEPTH}"))
     if issues:
         raise build_compile_error(source, issues)
     return tree
 
 
 class _Parser(TokenStream):
-    depth = 0
     binds = False
 
-    def parse_expression(self, *more: str) -> syntax.Node:
-        self.depth += 1
-        if self.depth > _MAX_DEPTH:
-            raise RecursionError
-        condition = self.parse_binary(*more)
+    def run(self) -> syntax.Node:
+        rules = [self.parse_expression()]
+        node: Any = None
+        while rules:
+            if len(rules) > _MAX_DEPTH:
+                self.issues.append(CompileIssue(-1, f"expression recursion limit exceeded: {_MAX_DEPTH}"))
+                raise ParseAborted
+            try:
+                rules.append(rules[-1].send(node))
+                node = None
+            except StopIteration as finished:
+                rules.pop()
+                node = finished.value
+        return self.require_limited_depth(node)
+
+    def require_limited_depth(self, tree: syntax.Node) -> syntax.Node:
+        if syntax.is_deeper_than(tree, _MAX_TREE_DEPTH):
+            self.issues.append(CompileIssue(-1, "max recursion depth exceeded"))
+            raise ParseAborted
+        return tree
+
+    def parse_expression(self, *more: str) -> _Rule[syntax.Node]:
+        condition = yield from self.parse_binary(*more)
         position = self.token.position
         if self.consume_if_kind("?"):
-            then = self.parse_binary()
+            then = yield from self.parse_binary()
             self.expect_colon()
-            branches = [condition, then, self.parse_expression()]
+            branches = [condition, then, (yield self.parse_expression())]
             condition = self.set_node_height(branches, syntax.Call(position, "_?_:_", branches))
-        self.depth -= 1
         return condition
 
-    def parse_binary(self, *more: str) -> syntax.Node:
-        operands = [self.parse_unary(*more)]
+    def parse_binary(self, *more: str) -> _Rule[syntax.Node]:
+        operands = [(yield from self.parse_unary(*more))]
         operators: list[tuple[int, str, int]] = []
         while self.token.kind in _BINARY_OPERATORS:
             strength, function = _BINARY_OPERATORS[self.token.kind]
             while operators and operators[-1][0] >= strength:
                 self.reduce_top_operator(operands, operators)
             operators.append((strength, function, self.advance().position))
-            operands.append(self.parse_unary())
+            operands.append((yield from self.parse_unary()))
         while operators:
             self.reduce_top_operator(operands, operators)
         return operands[0]
@@ -108,11 +128,11 @@ class _Parser(TokenStream):
             raise ParseAborted
         return node
 
-    def parse_unary(self, *more: str) -> syntax.Node:
+    def parse_unary(self, *more: str) -> _Rule[syntax.Node]:
         """Parses a member expression with optional unary operators, such as `!a.b[c].d(e)`."""
         sign = self.token
         if sign.kind not in ("!", "-"):
-            return self.parse_member(*more)
+            return (yield from self.parse_member(*more))
         count = 0
         while self.token.kind == sign.kind:
             self.advance()
@@ -128,31 +148,31 @@ class _Parser(TokenStream):
         elif self.token.kind == "-":
             self.advance()
             raise self.report_and_abort_parse(f"no viable alternative at input '-{self.token.text}'")
-        node = self.parse_member()
+        node = yield from self.parse_member()
         return (
             self.set_node_height([node], syntax.Call(sign.position, f"{sign.kind}_", [node]), 0)
             if count % 2
             else node
         )
 
-    def parse_member(self, *more: str) -> syntax.Node:
-        node = self.parse_primary(*more)
+    def parse_member(self, *more: str) -> _Rule[syntax.Node]:
+        node = yield from self.parse_primary(*more)
         while True:
             position = self.token.position
             if self.consume_if_kind("."):
-                node = self.parse_field_selection(position, node)
+                node = yield from self.parse_field_selection(position, node)
             elif self.consume_if_kind("["):
                 function = "_[?_]" if self.consume_if_kind("?") else "_[_]"
-                index = self.parse_expression("?" if function == "_[_]" else "")
+                index = yield self.parse_expression("?" if function == "_[_]" else "")
                 self.expect_closing_bracket("]")
                 node = self.set_node_height([node, index], syntax.Call(position, function, [node, index]))
             elif self.token.kind == "{" and (name := syntax.qualified_name(node)):
                 self.advance()
-                node = syntax.ObjectLiteral(position, name, self.parse_entries(fields=True))
+                node = syntax.ObjectLiteral(position, name, (yield from self.parse_entries(fields=True)))
             else:
                 return node
 
-    def parse_field_selection(self, position: int, operand: syntax.Node) -> syntax.Node:
+    def parse_field_selection(self, position: int, operand: syntax.Node) -> _Rule[syntax.Node]:
         optional = self.consume_if_kind("?")
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
@@ -168,15 +188,17 @@ class _Parser(TokenStream):
             )
         opening = self.token.position
         if name.kind == "NAME" and self.consume_if_kind("("):
-            return self.parse_call(opening, name.text, operand)
+            return (yield from self.parse_call(opening, name.text, operand))
         return self.set_node_height([operand], syntax.Select(position, operand, field))
 
-    def parse_call(self, position: int, function: str, target: syntax.Node | None = None) -> syntax.Node:
+    def parse_call(
+        self, position: int, function: str, target: syntax.Node | None = None
+    ) -> _Rule[syntax.Node]:
         arguments: list[syntax.Node] = []
         if not self.consume_if_kind(")"):
-            arguments.append(self.parse_expression(")"))
+            arguments.append((yield self.parse_expression(")")))
             while self.consume_if_kind(","):
-                arguments.append(self.parse_expression())
+                arguments.append((yield self.parse_expression()))
             self.expect_closing_bracket(")")
         try:
             expanded = expand_macro(position, function, target, arguments)
@@ -190,30 +212,30 @@ class _Parser(TokenStream):
             below, expanded or syntax.Call(position, function, arguments, target), len(below) - len(arguments)
         )
 
-    def parse_primary(self, *more: str) -> syntax.Node:
+    def parse_primary(self, *more: str) -> _Rule[syntax.Node]:
         token = self.token
         if token.kind == "NAME" or (token.kind == "." and self.tokens[self.index + 1].kind == "NAME"):
-            return self.parse_identifier_or_call()
+            return (yield from self.parse_identifier_or_call())
         if token.kind in _CONSTANTS:
             return syntax.Literal(self.advance().position, _CONSTANTS[token.kind])
         if token.kind in _LITERALS:
             return self.parse_literal()
         if token.kind not in ("(", "[", "{"):
             self.skip_unexpected_token(format_expected_tokens(*more), _EXPRESSION_START_KINDS)
-            return self.parse_member(*more)
+            return (yield from self.parse_member(*more))
         self.advance()
         if token.kind == "[":
-            return self.parse_list_literal(token.position)
+            return (yield from self.parse_list_literal(token.position))
         if token.kind == "{":
-            entries = self.parse_entries(fields=False)
+            entries = yield from self.parse_entries(fields=False)
             return self.set_node_height(
                 [entry.value for entry in entries], syntax.MapLiteral(token.position, entries), 0
             )
-        node = self.parse_expression()
+        node = yield self.parse_expression()
         self.expect_closing_bracket(")")
         return node
 
-    def parse_identifier_or_call(self) -> syntax.Node:
+    def parse_identifier_or_call(self) -> _Rule[syntax.Node]:
         start = self.token.position
         dot = "." if self.consume_if_kind(".") else ""
         name = self.advance()
@@ -221,7 +243,7 @@ class _Parser(TokenStream):
             self.issues.append(CompileIssue(start, f"reserved identifier: {name.text}"))
         opening = self.token.position
         if self.consume_if_kind("("):
-            return self.parse_call(opening, dot + name.text)
+            return (yield from self.parse_call(opening, dot + name.text))
         return syntax.Identifier(name.position, dot + name.text)
 
     def parse_literal(self) -> syntax.Node:
@@ -232,7 +254,7 @@ class _Parser(TokenStream):
             self.issues.append(CompileIssue(token.position, complaint))
         return syntax.Literal(token.position, decoded)
 
-    def parse_list_literal(self, position: int) -> syntax.Node:
+    def parse_list_literal(self, position: int) -> _Rule[syntax.Node]:
         elements: list[syntax.Node] = []
         optional = set()
         more: tuple[str, ...] = ("]", ",", "?")
@@ -240,23 +262,25 @@ class _Parser(TokenStream):
             if self.consume_if_kind("?"):
                 optional.add(len(elements))
                 more = ()
-            elements.append(self.parse_expression(*more))
+            elements.append((yield self.parse_expression(*more)))
             more = ()
             if not self.accept_separator("]"):
                 break
         self.expect_list_end("]")
         return self.set_node_height(elements, syntax.ListLiteral(position, elements, frozenset(optional)), 0)
 
-    def parse_entries(self, *, fields: bool) -> list[syntax.LiteralKeyValue]:
+    def parse_entries(self, *, fields: bool) -> _Rule[list[syntax.LiteralKeyValue]]:
         entries = []
         more: tuple[str, ...] = ("}", ",", "?")
         while self.token.kind not in ("}", ","):
             optional = self.consume_if_kind("?")
             more = () if optional else more
-            key = self.parse_field_name(*more) if fields else self.parse_expression(*more)
+            key = self.parse_field_name(*more) if fields else (yield self.parse_expression(*more))
             more = ()
             colon = self.expect_colon()
-            entries.append(syntax.LiteralKeyValue(colon, key, self.parse_expression(), optional=optional))
+            entries.append(
+                syntax.LiteralKeyValue(colon, key, (yield self.parse_expression()), optional=optional)
+            )
             if not self.accept_separator("}"):
                 break
         self.expect_list_end("}")

@@ -158,6 +158,14 @@ def qualified_name(node: Node) -> str:
     return ""
 
 
+def is_deeper_than(tree: Node, depth: int) -> bool:
+    level = [tree]
+    while level and depth:
+        level = [child for node in level for child in child_nodes(node)]
+        depth -= 1
+    return bool(level)
+
+
 def child_nodes(node: Node) -> list[Node]:
     """Returns the direct children of a node."""
     match node:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from kube.apimachinery.json.text import JsonLimitError, require_limited_depth
 from kube.base import text
 from kube.bench.reporting import busy
 from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
@@ -49,14 +50,13 @@ COUNTER = "per object"
 def read(path: Path) -> Result:
     """Raises CommandError."""
     try:
-        return msgspec.convert(
-            json.loads(text.decode_and_normalize_text(path.read_bytes())), Result, strict=False
-        )
+        data = require_limited_depth(text.decode_and_normalize_text(path.read_bytes()).encode())
+        return msgspec.convert(json.loads(data), Result, strict=False)
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
         why = f"line {error.lineno} is not JSON: {error.msg}"
-    except (text.EncodingError, msgspec.ValidationError, RecursionError) as error:
+    except (text.EncodingError, msgspec.ValidationError, JsonLimitError) as error:
         why = str(error)
     raise CommandError(f"{path} is not a result of kube bench: {why}")
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.apimachinery.config_files import FieldError, Path, build_error_at_field_path
+from kube.apimachinery.json.depth import count_brackets_deeper_than
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.cli.errors import warn
 from kube.cli.flags.programs import load_image_rules
@@ -211,14 +212,23 @@ def _take_subnets(fields: Fields, name: str, family: str, used: dict[Network, st
     return found
 
 
+_MAX_TOML_DEPTH: Final = 100
+
+
 def _take_registry_mirrors(config: KindConfig, options: Options) -> dict[str, list[str]]:
     """Returns the mirrors in the patches for containerd, and reports their other fields. Raises FieldError."""
     values, origins = dict[str, Any](), dict[str, Path]()
     for index, text in enumerate(config.containerd_config_patches):
         try:
-            patch = dict(flatten(tomllib.loads(text), "containerd"))
-        except (ValueError, RecursionError) as error:
+            tree = tomllib.loads(text)
+            if count_brackets_deeper_than(msgspec.json.encode(tree), _MAX_TOML_DEPTH):
+                raise RecursionError
+        except RecursionError:
+            why = f"this has more than {_MAX_TOML_DEPTH} levels of nesting"
+            raise FieldError("containerdConfigPatches", why, index) from None
+        except ValueError as error:
             raise FieldError("containerdConfigPatches", f"this is not TOML: {error}", index) from None
+        patch = dict(flatten(tree, "containerd"))
         values |= patch
         origins |= dict.fromkeys(patch, ("containerdConfigPatches", index))
     if options.is_simulated:

@@ -99,7 +99,9 @@ class ClassTransport:
         # A field that the class has and the CRD lacks is an error by default, as it is in a dict.
         mode = request.options.field_validation or serializer.STRICT
         try:
-            decoded = request.resource.objects.decode_strict(serializer.encode(tree), mode, encoded=True)
+            decoded = request.resource.objects.decode_strict(
+                serializer.encode_input(tree), mode, encoded=True
+            )
         except serializer.DecodeError as error:
             raise bad_request(str(error)) from None
         if decoded.problems and mode == serializer.STRICT:

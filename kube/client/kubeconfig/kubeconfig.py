@@ -356,7 +356,7 @@ def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kub
         get_logger(__name__).warning("kubeconfig is ambiguous", path=str(path), why=complaint)
     try:
         tree = msgspec.json.decode(found[0].json) if found else {}
-    except (msgspec.DecodeError, RecursionError) as error:
+    except msgspec.DecodeError as error:
         raise _malformed_file_error(path, str(error)) from None
     if not isinstance(tree, dict):
         raise _malformed_file_error(path, "its top level is not a mapping")

@@ -11,6 +11,7 @@ from typing import Any, Final, NoReturn
 
 from kube.base.cache import memoize
 from kube.controllers.kwok.template_expressions import (
+    MAX_NESTING,
     MAX_STEPS,
     ExpressionParser,
     Functions,
@@ -41,7 +42,7 @@ def render(template: str, data: Any, functions: Functions) -> str:
     except (_Break, _Continue):
         raise TemplateError("break and continue are only allowed inside a range") from None
     except RecursionError:
-        raise TemplateError("the template is nested too deeply") from None
+        raise TemplateError("the template builds a value that is nested too deeply") from None
     return "".join(state.output)
 
 
@@ -59,6 +60,7 @@ class _TemplateParser:
 
     def __init__(self, template: str) -> None:
         self._parts = self._tokenize(template)
+        self._depth = 0
 
     @staticmethod
     def _tokenize(template: str) -> Iterator[tuple[str, str]]:
@@ -88,11 +90,16 @@ class _TemplateParser:
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):
                 return _chain_render_functions(steps), text
+            depth = self._depth
             steps.append(self._parse_action(word, rest, text))
+            self._depth = depth
         return _chain_render_functions(steps), ""
 
     def _parse_closed_block(self) -> tuple[Step, str]:
         """Parses a block, and raises TemplateError if it is not closed."""
+        self._depth += 1  # each `else` counts as a level, until the whole action ends
+        if self._depth > MAX_NESTING:
+            raise TemplateError(f"the template is nested too deeply: the limit is {MAX_NESTING} blocks")
         body, end = self.parse_block()
         if not end:
             raise TemplateError("an action has no end")

@@ -9,6 +9,7 @@ from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, f
 
 MAX_OUTPUT: Final = 1_000_000
 """The maximum number of characters that a template may produce."""
+MAX_NESTING: Final = 100
 MAX_STEPS: Final = 100_000
 """The maximum number of actions in one rendering."""
 
@@ -71,6 +72,10 @@ class ExpressionParser:
             assert found.lastgroup is not None
             self._tokens.append((found.lastgroup, found[found.lastgroup], bool(found["space"])))
             position = found.end()
+        if sum(text in ("(", "|") for _, text, _ in self._tokens) > MAX_NESTING:
+            raise TemplateError(
+                f"an action is nested too deeply: the limit is {MAX_NESTING} parentheses and pipes"
+            )
         self._at = 0
 
     def _raise_syntax_error(self) -> NoReturn:
@@ -147,7 +152,7 @@ class ExpressionParser:
         self._at += 1
         value: Value
         if kind == "field":
-            value = _compile_field_access(lambda state: state.dot, text)
+            value = _compile_field_access(lambda state: state.dot, [text[1:]])
         elif kind == "variable":
             value = lambda state: state.find_variable_scope(text)[text]  # noqa: E731  # each branch builds a closure
         elif text == "(" and kind == "sign":
@@ -162,10 +167,11 @@ class ExpressionParser:
         else:
             constant = _parse_constant(kind, text)
             value = lambda _: constant  # noqa: E731  # each branch builds a closure
+        keys = []
         while self._peek()[0] == "field" and not self._peek()[2]:
-            value = _compile_field_access(value, self._peek()[1])
+            keys.append(self._peek()[1][1:])
             self._at += 1
-        return value
+        return _compile_field_access(value, keys) if keys else value
 
 
 _CONSTANTS: Final = {"true": True, "false": False, "nil": None}
@@ -182,14 +188,15 @@ def _parse_constant(kind: str, text: str) -> Any:
     return _CONSTANTS[text]
 
 
-def _compile_field_access(value: Value, name: str) -> Value:
-    key = name[1:]
-
+def _compile_field_access(value: Value, keys: Sequence[str]) -> Value:
     def read_field(state: TemplateRenderState) -> Any:
         found = value(state)
-        if found is None or isinstance(found, dict):
-            return None if found is None else found.get(key)
-        raise TemplateError(f"can't evaluate field {key} in {format_like_go(found)}")
+        for key in keys:
+            if isinstance(found, dict):
+                found = found.get(key)
+            elif found is not None:
+                raise TemplateError(f"can't evaluate field {key} in {format_like_go(found)}")
+        return found
 
     return read_field
 

@@ -3,6 +3,7 @@
 All functions do blocking file I/O and may raise ImageError or OSError.
 """
 
+import posixpath
 import shutil
 import tarfile
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from typing import IO, Any, Final
 import msgspec
 
 from kube.api.helpers.images import parse_image_name
+from kube.apimachinery.json.text import require_limited_depth
 from kube.cri.images.documents import (
     DOCUMENT_MAX,
     Descriptor,
@@ -29,6 +31,7 @@ from kube.cri.images.unpack import SizeLimitedTarInfo
 
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
 _IMAGE_NAME_ANNOTATIONS: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
+_MAX_LINKS: Final = 40
 _MAX_METADATA: Final = 32 << 20
 """The maximum total bytes of tar headers and manifests to keep in memory. A small compressed archive could
 otherwise exhaust memory.
@@ -118,8 +121,8 @@ class Archive:
 
     def _read_json(self, name: str, kind: type[Any]) -> Any:
         try:
-            return msgspec.json.decode(self._read_file(name), type=kind)
-        except (msgspec.DecodeError, ValueError, RecursionError) as error:
+            return msgspec.json.decode(require_limited_depth(self._read_file(name)), type=kind)
+        except (msgspec.DecodeError, ValueError) as error:
             raise ImageError(f"invalid {name}: {error}") from None
 
     def _read_file(self, name: str) -> bytes:
@@ -131,15 +134,20 @@ class Archive:
         return content
 
     def _open_file(self, name: str) -> IO[bytes]:
-        try:
-            # Archives from old Docker versions contain links. extractfile follows them, and raises if one is
-            # broken or circular.
-            file = self._archive.extractfile(self._get_tar_member(name))
-        except (KeyError, RecursionError):
-            file = None
+        member = self._follow_links(self._get_tar_member(name))
+        file = member and self._archive.extractfile(member)
         if file is None:
             raise ImageError(f"{name} in the archive is not a file")
         return file
+
+    def _follow_links(self, member: tarfile.TarInfo | None) -> tarfile.TarInfo | None:
+        """Returns None for a broken or circular link. Archives from old Docker versions contain links."""
+        for _ in range(_MAX_LINKS + 1):
+            if member is None or not (member.issym() or member.islnk()):
+                return member
+            directory = posixpath.dirname(member.name) if member.issym() else ""
+            member = self._members.get(posixpath.normpath(posixpath.join(directory, member.linkname)))
+        return None
 
     def _get_tar_member(self, name: str) -> tarfile.TarInfo:
         try:

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from kube.apimachinery.json.text import JsonLimitError, require_limited_depth
 from kube.cri.images.image_root import ImageConfig, parse_image_config
 
 OCI_INDEX: Final = "application/vnd.oci.image.index.v1+json"
@@ -153,8 +154,8 @@ def verify_layer_count(configuration: ImageConfigDocument, layers: int) -> None:
 
 def _decode_json(content: bytes) -> dict[str, Any]:
     try:
-        return msgspec.json.decode(content, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        return msgspec.json.decode(require_limited_depth(content), type=dict[str, Any])
+    except (msgspec.DecodeError, UnicodeDecodeError, JsonLimitError) as error:
         raise ImageError(f"invalid JSON: {error}") from None
 
 

@@ -14,7 +14,7 @@ from kube.apimachinery.json.body_limits import enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError
-from kube.apimachinery.serializer import DecodeError, encode
+from kube.apimachinery.serializer import DecodeError, encode_input
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
@@ -107,8 +107,9 @@ def _apply_patch(data: bytes, patch: list[JsonTree], max_nested_json_objects: in
     too large to decode.
     """
     charge_loop_work_budget(2 * len(data))
-    patched = encode(json_patch.apply_json_patch(parse_json(data), patch))
+    tree = json_patch.apply_json_patch(parse_json(data), patch)
     try:
+        patched = encode_input(tree)
         enforce_limits_after_patch(patched, data, max_nested_json_objects)
     except ApiError as error:
         raise DecodeError(error.message) from None
