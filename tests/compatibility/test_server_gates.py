@@ -9,7 +9,6 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import cbor2
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -17,7 +16,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from kube.api.releases.features import resolve_features
 from kube.apiserver.authentication.options import AuthenticationOptions
-from kube.apiserver.endpoints.cbor import CBOR, json_to_cbor
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.wire.certificate_request import parse_certificate_request
@@ -205,6 +203,10 @@ def storage_hashes(server: Server) -> Any:
 
 
 def cbor(server: Server) -> Any:
+    import cbor2  # Intel Macs have no wheel of it, but must be able to collect this file
+
+    from kube.apiserver.endpoints.cbor import CBOR, json_to_cbor
+
     def call(method: str, path: str, body: Any = None, content_type: str = CBOR, **query: Any) -> Any:
         data = body if isinstance(body, bytes | None) else cbor2.dumps(body)
         reply = server.rest(
