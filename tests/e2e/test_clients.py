@@ -106,6 +106,8 @@ async def test_kubernetes_asyncio(cluster: Running) -> None:
 
 
 @pytest.mark.filterwarnings("ignore:Kubernetes version .* is not supported:UserWarning")
+# kr8s does not close its temporary files, which Python reports since 3.14.
+@pytest.mark.filterwarnings("ignore:Implicitly cleaning up <_TemporaryFileWrapper:ResourceWarning")
 async def test_kr8s(cluster: Running) -> None:
     """kr8s is released some time after Kubernetes, and warns of versions that it does not know yet."""
     kr8s = pytest.importorskip("kr8s")

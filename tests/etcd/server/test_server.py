@@ -152,7 +152,9 @@ async def test_tls_with_client_certificates(
     serve: Serve, etcdctl_version: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     authority, stranger = Authority(tmp_path, "authority"), Authority(tmp_path, "stranger")
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority.file))
+    # Since Python 3.13, a default context requires extensions that these certificates lack.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_verify_locations(authority.file)
     context.load_cert_chain(*authority.pair("server"))
     context.verify_mode = ssl.CERT_REQUIRED
     serving = await serve(tls=context)
