@@ -21,6 +21,7 @@ from kube.client.leaderelection.candidate import ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
 from kube.client.leaderelection.observer import LeaseObserver
 from kube.client.typed import TypedClient
+from kube.controllers.names import TRUST_BUNDLE_PUBLISHER
 
 log = get_logger(__name__)
 
@@ -48,9 +49,12 @@ def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> s
     """Returns a name for the chosen subset of controllers, or "" if all are chosen. Each subset has its own
     leader election Lease (see ``LeaderElectionSettings.part``).
     """
-    if len(chosen) == len(known):
+    # Controllers that are newer than 0.9.0 don't count, so that both releases share a Lease during an upgrade.
+    newer = {TRUST_BUNDLE_PUBLISHER, "podcertificaterequest-cleaner"}
+    counted = set(chosen) - newer
+    if len(counted) == len(set(known) - newer):
         return ""
-    names = "-".join(sorted(chosen))
+    names = "-".join(sorted(counted or chosen))
     return names if len(names) <= MAX_SUBSET_NAME_LENGTH else f"{crc32(names.encode()):08x}"
 
 

@@ -24,7 +24,8 @@ from kube.client.interface import Transport
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
 from kube.controllers.framework.interface import Environment, ManagedController
-from kube.controllers.initializers import ControllerSettings, controller_factories
+from kube.controllers.initializers import INITIALIZERS, ControllerSettings, controller_factories
+from kube.controllers.names import TRUST_BUNDLE_PUBLISHER
 from kube.kubelet.config import AlwaysHealthyNodeConfig
 
 if TYPE_CHECKING:
@@ -135,6 +136,10 @@ class ClusterComponents:
                 machines=self._machines,
             )
         )
+        if "ClusterTrustBundle" not in self._api.features:
+            table[TRUST_BUNDLE_PUBLISHER] = INITIALIZERS[
+                TRUST_BUNDLE_PUBLISHER
+            ]  # without a CA, it does nothing
         if not config.load_balancers:
             table["service"] = _create_service_controller
         if self._cloud is not None:

@@ -111,6 +111,7 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
     "kubelet-serving-approver": {_CSRS: _always_true},
     "csrsigning": {_CSRS: _always_true},
     "csrcleaner": {_CSRS: _always_true},
+    "podcertificaterequest-cleaner": {("certificates.k8s.io", "v1", "podcertificaterequests"): _always_true},
     "legacy-serviceaccount-token-cleaner": {("", "v1", "secrets"): _is_service_account_token},
     "ttl-after-finished": {_JOBS: _always_true},
     "cronjob": {("batch", "v1", "cronjobs"): _always_true},

@@ -12,7 +12,7 @@ from msgspec import Struct
 from kube.api.types.core_v1 import ServiceAccount
 from kube.base.wire.certificate_request import CertificateRequest
 from kube.controllers.framework.interface import Environment, ManagedController
-from kube.controllers.names import SERVICE_ACCOUNTS
+from kube.controllers.names import SERVICE_ACCOUNTS, TRUST_BUNDLE_PUBLISHER
 
 if TYPE_CHECKING:
     from kube.controllers.kwok.controller import SimulatedMachines
@@ -32,6 +32,8 @@ _CONTROLLERS: Final = {
     "kubelet-serving-approver": ("certificates.serving_approver", "KubeletServingApprover"),
     "csrsigning": ("certificates.signer", "CSRSigningController"),
     "csrcleaner": ("certificates.cleaner", "CSRCleanerController"),
+    "podcertificaterequest-cleaner": ("certificates.cleaner", "PodCertificateRequestCleaner"),
+    TRUST_BUNDLE_PUBLISHER: ("certificates.trust_bundle_publisher", "TrustBundlePublisher"),
     "clusterrole-aggregation": ("clusterrole_aggregation", "ClusterRoleAggregationController"),
     "serviceaccount-token": ("serviceaccount_token", "ServiceAccountTokenController"),
     "legacy-serviceaccount-token-cleaner": (
@@ -125,6 +127,7 @@ def _build_node_lifecycle_config(module: Any, settings: ControllerSettings) -> A
 
 _CONFIG_BUILDERS: Final[Mapping[str, Callable[[Any, ControllerSettings], Any]]] = {
     "root-ca-certificate-publisher": lambda _, settings: settings.root_ca,
+    TRUST_BUNDLE_PUBLISHER: lambda _, settings: settings.root_ca,
     "namespace": lambda _, settings: settings.namespace_deletion_delay,
     "csrsigning": lambda _, settings: settings.sign_certificate,
     "serviceaccount-token": lambda module, settings: module.TokenSource(

@@ -5,6 +5,8 @@ event source and work queue may each use yet another name.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+TRUST_BUNDLE_PUBLISHER: Final = "kube-apiserver-serving-clustertrustbundle-publisher"
+
 LONG_NAMES: Final[Mapping[str, str]] = {
     "attachdetach": "persistentvolume-attach-detach-controller",
     "bootstrapsigner": "bootstrap-signer-controller",
@@ -58,6 +60,8 @@ SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "daemonset": "daemon-set-controller",
     "garbagecollector": "generic-garbage-collector",
     "horizontalpodautoscaling": "horizontal-pod-autoscaler",
+    TRUST_BUNDLE_PUBLISHER: TRUST_BUNDLE_PUBLISHER,
+    "podcertificaterequest-cleaner": "podcertificaterequestcleaner",
     "kubelet-serving-approver": "kubelet-serving-approver",
     "legacy-serviceaccount-token-cleaner": "legacy-service-account-token-cleaner",
     "local-path-provisioner": "local-path-provisioner",

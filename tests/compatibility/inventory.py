@@ -106,13 +106,18 @@ def compare(servers: Servers, list_facts: Callable[[Rest], Iterator[str]]) -> li
     return [f"only {'here' if fact in ours else 'there'}: {fact}" for fact in sorted(ours ^ theirs)]
 
 
-def compare_gates(version: str) -> list[str]:
-    """Compares the gates in the binary's help, which leaves out those that are GA or deprecated."""
+def read_gate_defaults() -> dict[str, bool]:
+    """Returns the gates in the binary's help, which leaves out those that are GA or deprecated."""
     text = subprocess.run([find_apiserver(), "--help"], capture_output=True, text=True, check=True).stdout
-    theirs = re.findall(r"kube:(?!AllAlpha|AllBeta)(\w+)=true\|false \(\w+ - default=(\w+)", text)
+    found = re.findall(r"kube:(?!AllAlpha|AllBeta)(\w+)=true\|false \(\w+ - default=(\w+)", text)
+    return {name: default == "true" for name, default in found}
+
+
+def compare_gates(version: str) -> list[str]:
+    theirs = read_gate_defaults()
     ours = {name: spec.state_in_version(version) for name, spec in FEATURE_SPECS.items()}
     assert len(theirs) > 100
-    states = ((name, ours.get(name, "-"), "on" if default == "true" else "off") for name, default in theirs)
+    states = ((name, ours.get(name, "-"), "on" if is_on else "off") for name, is_on in theirs.items())
     return [f"{name}: {here} here, {there} there" for name, here, there in states if here != there]
 
 

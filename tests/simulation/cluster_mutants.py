@@ -382,6 +382,22 @@ MUTANTS = (
         controller="csrcleaner",
     ),
     _of_administrators(
+        "old-pod-certificate-requests-stay",
+        "controllers/certificates/cleaner.py",
+        "        if remaining > 0:\n",
+        "        if remaining := HOUR:\n",
+        "the cluster converges once faults stop",
+        controller="podcertificaterequest-cleaner",
+    ),
+    _of_administrators(
+        "trust-bundle-is-not-restored",
+        "controllers/certificates/trust_bundle_publisher.py",
+        "Watch(ClusterTrustBundle, _queue_signer)",
+        "Watch(ClusterTrustBundle)",
+        "the cluster converges once faults stop",
+        controller="kube-apiserver-serving-clustertrustbundle-publisher",
+    ),
+    _of_administrators(
         "new-tokens-sign-nothing",
         "controllers/bootstrap_tokens.py",
         '    return (f"{PUBLIC}/{CLUSTER_INFO}",) if _token_key(old, new) else ()',

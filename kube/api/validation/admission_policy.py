@@ -17,6 +17,7 @@ from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
+from kube.apimachinery.jsonpath import JSONPathError, parse_jsonpath
 from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
 from kube.cel.types import BOOL, NULL, STRING
 
@@ -58,6 +59,10 @@ def validate_policy_status_update(
         warnings = status.type_checking.expression_warnings
         for warning_at, warning in at.child("typeChecking", "expressionWarnings").iter_items(warnings):
             warning_at.require_attributes(warning, "warning", "field_ref")
+            try:
+                parse_jsonpath(warning.field_ref.strip())
+            except JSONPathError as error:
+                warning_at.child("fieldRef").report_invalid(warning.field_ref, f"invalid JSONPath: {error}")
     validate_conditions(status.conditions, at.child("conditions"))
 
 

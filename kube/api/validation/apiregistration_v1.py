@@ -19,6 +19,8 @@ from kube.apimachinery.names import Complaints
 MAX_GROUP_PRIORITY: Final = 20000
 MAX_VERSION_PRIORITY: Final = 1000
 
+_STATUSES: Final = ("True", "False", "Unknown")
+
 
 def validate_api_service(api_service: APIService, field: Field) -> None:
     spec = api_service.spec
@@ -73,6 +75,9 @@ def _validate_service(service: ServiceReference, field: Field) -> None:
 
 def validate_api_service_status_update(new: APIService, old: APIService, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
+    for at, condition in field.child("status", "conditions").iter_items(new.status.conditions):
+        if condition.status not in _STATUSES:
+            at.child("status").add_not_supported_error(condition.status, _STATUSES)
 
 
 RULES: Final[Mapping[type, KindValidators]] = {

@@ -1,18 +1,21 @@
-"""Validates CertificateSigningRequests.
+"""Validates CertificateSigningRequests, and lists the rules of the whole group.
 
 Source of the semantics: pkg/apis/certificates/validation, KEP-1513.
 """
 
 from __future__ import annotations
 
-import base64
-import binascii
-import re
 from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from kube.api.types.certificates_v1 import CertificateSigningRequest, CertificateSigningRequestCondition
+from kube.api.types.certificates_v1 import (
+    CertificateSigningRequest,
+    CertificateSigningRequestCondition,
+    ClusterTrustBundle,
+    PodCertificateRequest,
+)
+from kube.api.validation import pod_certificate_request, trust_bundle
 from kube.api.validation.diff import format_object_diff
 from kube.api.validation.rules import KindValidators
 from kube.api.validation.signers import validate_signer_name
@@ -20,6 +23,8 @@ from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.names import Complaints
+from kube.base.wire.certificate_request import parse_certificate_request
+from kube.base.wire.certificates import iter_pem_blocks
 
 MIN_EXPIRATION_SECONDS: Final = 600
 _LEGACY_SIGNER: Final = "kubernetes.io/legacy-unknown"
@@ -37,7 +42,6 @@ USAGES: Final = tuple(
         )
     )
 )
-_PEM: Final = re.compile(rb"-----BEGIN ([^\n]*?)-----\s*\n(.*?)-----END \1-----", re.DOTALL)
 
 
 def _allow_any_name(_name: str, _prefix: bool) -> Complaints:
@@ -46,14 +50,7 @@ def _allow_any_name(_name: str, _prefix: bool) -> Complaints:
 
 def _pem_block_types(data: bytes) -> list[str]:
     """Returns the types of the decodable PEM blocks, in order."""
-    found = []
-    for match in _PEM.finditer(data):
-        try:
-            base64.b64decode(b"".join(match[2].split()), validate=True)
-        except binascii.Error:
-            continue
-        found.append(match[1].decode(errors="replace"))
-    return found
+    return [block.type for block in iter_pem_blocks(data.decode(errors="replace"))]
 
 
 def validate_request(request: CertificateSigningRequest, field: Field) -> None:
@@ -61,8 +58,6 @@ def validate_request(request: CertificateSigningRequest, field: Field) -> None:
 
 
 def _validate_pkcs10(pem: bytes, field: Field) -> None:
-    from kube.base.wire.certificate_request import parse_certificate_request  # noqa: PLC0415  # lazy import: loads cryptography
-
     try:
         parse_certificate_request(pem, allow_sha1=True)
     except ValueError as error:
@@ -195,5 +190,11 @@ RULES: Final[Mapping[type, KindValidators]] = {
             "status": partial(_validate_update, certificate=True),
             "approval": partial(_validate_update, approval=True),
         },
+    ),
+    ClusterTrustBundle: KindValidators(trust_bundle.validate_bundle, trust_bundle.validate_bundle_update),
+    PodCertificateRequest: KindValidators(
+        pod_certificate_request.validate_request,
+        pod_certificate_request.validate_request_update,
+        {"status": pod_certificate_request.validate_status_update},
     ),
 }

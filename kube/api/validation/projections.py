@@ -24,9 +24,6 @@ _SOURCES: Final = (
 )
 _DUPLICATE_PATH_MESSAGE: Final = "conflicting duplicate paths"
 _KEY_TYPES: Final = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")
-_MIN_CERT_LIFETIME_SECONDS: Final = 3600
-_MAX_CERT_LIFETIME_SECONDS: Final = 91 * 24 * 3600
-_MAX_KUBE_CERT_LIFETIME_SECONDS: Final = 24 * 3600
 
 
 def validate_secret(source: v1.SecretVolumeSource, field: Field) -> None:
@@ -174,17 +171,14 @@ def _validate_certificate(
 ) -> None:
     signer, seconds = certificate.signer_name, certificate.max_expiration_seconds
     signers.validate_signer_name(signer, field.child("signerName"))
+    signers.validate_user_annotations(certificate.user_annotations, field.child("userAnnotations"))
     field.check_enum_attributes(certificate, named=False, key_type=_KEY_TYPES)
     if seconds is not None:
         at = field.child("maxExpirationSeconds")
-        most = (
-            _MAX_KUBE_CERT_LIFETIME_SECONDS
-            if signer.startswith("kubernetes.io/")
-            else _MAX_CERT_LIFETIME_SECONDS
-        )
-        if seconds < _MIN_CERT_LIFETIME_SECONDS:
+        most = signers.get_max_lifetime_seconds(signer)
+        if seconds < signers.MIN_LIFETIME_SECONDS:
             at.report_invalid(
-                seconds, f"if provided, maxExpirationSeconds must be >= {_MIN_CERT_LIFETIME_SECONDS}"
+                seconds, f"if provided, maxExpirationSeconds must be >= {signers.MIN_LIFETIME_SECONDS}"
             )
         elif seconds > most:
             at.report_invalid(seconds, f"if provided, maxExpirationSeconds must be <= {most}")

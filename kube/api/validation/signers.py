@@ -1,17 +1,21 @@
-"""Validates the names of certificate signers and ClusterTrustBundles.
+"""Validates the names of certificate signers and ClusterTrustBundles, and what pods may ask of a signer.
 
 Source of the semantics: pkg/apis/certificates/validation, KEP-3257.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
-from kube.api.validation_base.field import Field
+from kube.api.validation_base.field import COST_PER_ITEM, Field
+from kube.api.validation_base.metadata import TOTAL_ANNOTATIONS_SIZE
 from kube.apimachinery import names
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.names import DNS1123_LABEL_MAX, DNS1123_SUBDOMAIN_MAX
+from kube.base.concurrency.cost import charge_loop_work_budget
 
+MIN_LIFETIME_SECONDS: Final = 3600
 _SIGNER_MAX: Final = 2 * DNS1123_SUBDOMAIN_MAX + DNS1123_LABEL_MAX + 2
 
 
@@ -52,13 +56,32 @@ def parse_signer_from_bundle_name(name: str) -> str:
     return name.rpartition(":")[0].replace(":", "/")
 
 
-def trust_bundle_name_errors(name: str, signer: str) -> tuple[str, ...]:
+def trust_bundle_name_errors(name: str, signer: str, is_prefix: bool = False) -> tuple[str, ...]:
     """Returns the errors in a bundle's name, which must start with ``domain:signer:`` if the bundle has a signer."""
     if not signer:
         if ":" in name:
             return ('ClusterTrustBundle without signer name must not have ":" in its name',)
-        return names.name_is_dns_subdomain(name)
+        return names.name_is_dns_subdomain(name, is_prefix)
     wanted = f"{signer.replace('/', ':')}:"
     if not name.startswith(wanted):
         return (f"ClusterTrustBundle for signerName {signer} must be named with prefix {wanted}",)
-    return names.name_is_dns_subdomain(name.removeprefix(wanted))
+    return names.name_is_dns_subdomain(name.removeprefix(wanted), is_prefix)
+
+
+def get_max_lifetime_seconds(signer: str) -> int:
+    is_kubernetes = f".{signer.partition('/')[0]}".endswith(".kubernetes.io")
+    return 86400 if is_kubernetes else 91 * 86400
+
+
+def validate_user_annotations(annotations: Mapping[str, str], field: Field) -> None:
+    charge_loop_work_budget(COST_PER_ITEM * len(annotations))
+    for key in map(str.lower, annotations):
+        field.check_required(key, _check_domain_prefixed_key)
+    if sum(len(f"{key}{value}".encode()) for key, value in annotations.items()) > TOTAL_ANNOTATIONS_SIZE:
+        field.too_long(TOTAL_ANNOTATIONS_SIZE)
+
+
+def _check_domain_prefixed_key(key: str) -> tuple[str, ...]:
+    if complaints := names.check_label_key(key):
+        return complaints
+    return () if "/" in key else ('must be a domain-prefixed key (such as "acme.io/foo")',)

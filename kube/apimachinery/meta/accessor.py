@@ -143,3 +143,14 @@ def set_condition(conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C
 
 def remove_condition(conditions: tuple[C, ...], type_: str) -> tuple[C, ...]:
     return tuple(condition for condition in conditions if condition.type != type_)
+
+
+def only_changes_gc_fields(new: Any, old: Any) -> bool:
+    """Returns whether an update changes only ownerReferences and finalizers, as the garbage collector does."""
+
+    def without_gc_fields(obj: Any) -> Any:
+        meta: ObjectMeta = obj.metadata
+        kept = replace(meta, owner_references=(), finalizers=(), managed_fields=(), resource_version="")
+        return replace(obj, metadata=kept)
+
+    return bool(without_gc_fields(new) == without_gc_fields(old))

@@ -33,7 +33,6 @@ _STATUS_MAY_CHANGE_METADATA: Final = frozenset(
         "nodes",
         "persistentvolumeclaims",
         "persistentvolumes",
-        "podcertificaterequests.certificates.k8s.io",
         "poddisruptionbudgets.policy",
         "replicasets.apps",
         "replicationcontrollers",
@@ -54,6 +53,7 @@ _RESET_FIELD_OVERRIDES: Final[dict[tuple[str, str], FieldSet]] = {
     ),
     ("deployments.apps", "status"): frozenset((_SPEC, (*_METADATA, "f:labels"))),
     ("namespaces", "finalize"): frozenset((_STATUS,)),
+    ("podcertificaterequests.certificates.k8s.io", "status"): frozenset((_SPEC,)),
     ("pods", "status"): frozenset(
         (_SPEC, (*_METADATA, "f:deletionTimestamp"), (*_METADATA, "f:ownerReferences"))
     ),

@@ -19,6 +19,7 @@ from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.api.warnings.kinds import get_warning_checks_for_kind
+from kube.apimachinery.errors import ApiError, invalid
 from kube.apimachinery.field import FieldError
 from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
@@ -54,7 +55,7 @@ old metadata.
 """
 _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
-    r"|dnsConfig\.searches\[|name must consist of alphabetic|for zero sleep"
+    r"|dnsConfig\.searches\[|name must consist of alphabetic|for zero sleep|\.podCertificate\."
 )
 
 
@@ -87,9 +88,14 @@ class Strategy:
         self._status_is_reset = resource.subresource("status") is not None
 
     async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
-        """Raises ApiError (403) if the object's content requires permissions that the user lacks. ``old`` is
+        """Raises ApiError (403, 422) if the object's content requires permissions that the user lacks. ``old`` is
         None on create.
         """
+
+    def forbid_spec_field(self, obj: Any, name: str, why: str) -> ApiError:
+        field = Field()
+        field.child("spec", name).forbidden(why)
+        return invalid(f"{self.resource.kind}.{self.resource.group}", obj.metadata.name, field.errors)
 
     async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
         """Runs before the write is validated, and returns the object to write. A Service gets its cluster IP

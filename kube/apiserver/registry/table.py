@@ -23,8 +23,10 @@ from kube.apiserver.registry.auth.certificates import (
     CertificateApprovalStrategy,
     CertificateStatusStrategy,
     CertificateStrategy,
+    PodCertificateStatusStrategy,
 )
 from kube.apiserver.registry.auth.escalation import EscalationCheckStrategy, EscalationGuard
+from kube.apiserver.registry.auth.policy_params import PolicyBindingStrategy, PolicyStrategy
 from kube.apiserver.registry.auth.token_requests import TokenRest
 from kube.apiserver.registry.component_status import Checks, ComponentStatusHandler
 from kube.apiserver.registry.crds import CrdStrategy
@@ -151,7 +153,9 @@ def install_resource(
     for subresource in resource.subresources:
         part = subresource.name
         make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
-        if make is not None:
+        if name == ("certificates.k8s.io", "podcertificaterequests"):
+            subresources[part] = Store(PodCertificateStatusStrategy(strategy, authorizer), store.storage)
+        elif make is not None:
             subresources[part] = Store(make(strategy), store.storage)
         elif part == "scale":
             subresources[part] = ScaleRest(store)
@@ -253,6 +257,11 @@ def install_all_resources(
                 return ServiceStrategy(resource, allocator, get_store("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
                 return ResourceClaimStrategy(resource, get_store("", "namespaces"), authorizer)
+            case "admissionregistration.k8s.io", plural if plural.endswith("policies"):
+                return PolicyStrategy(resource, authorizer, registry)
+            case "admissionregistration.k8s.io", plural if plural.endswith("policybindings"):
+                policies = get_store(resource.group, plural.replace("policybindings", "policies"))
+                return PolicyBindingStrategy(resource, authorizer, registry, policies)
             case "rbac.authorization.k8s.io", "roles" | "clusterroles" if guard is not None:
                 return EscalationCheckStrategy(resource, guard, {})
             case "rbac.authorization.k8s.io", _ if guard is not None:

@@ -4,10 +4,11 @@ from contextlib import suppress
 from typing import Any, Final
 
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.hashes import SHA1
 from cryptography.x509.oid import NameOID
 from msgspec import Struct
+
+from kube.base.wire.certificates import X509_ERRORS
 
 _CSR_PEM_HEADER: Final = b"-----BEGIN CERTIFICATE REQUEST-----"
 
@@ -32,12 +33,7 @@ def parse_certificate_request(pem: bytes, *, allow_sha1: bool = False) -> Certif
     """
     try:
         return _parse(pem, allow_sha1)
-    except (
-        UnsupportedAlgorithm,
-        x509.DuplicateExtension,
-        x509.InvalidVersion,
-        x509.UnsupportedGeneralNameType,
-    ) as error:
+    except X509_ERRORS as error:
         raise ValueError(str(error)) from None
 
 

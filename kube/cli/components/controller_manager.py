@@ -39,7 +39,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.controllers.initializers import ControllerSettings, controller_factories
-from kube.controllers.names import select_enabled_controllers
+from kube.controllers.names import TRUST_BUNDLE_PUBLISHER, select_enabled_controllers
 
 
 @click.command()
@@ -107,7 +107,9 @@ def controller_manager(  # noqa: PLR0917  # click passes the options as keyword 
             stack.push_async_callback(transport.aclose)
 
         def create_manager(own: Transport, resources: ResourceTable) -> ControllerManager:
-            return ControllerManager(own, table, controllers=chosen, resources=resources)
+            has_bundles = ("certificates.k8s.io", "v1", "clustertrustbundles") in resources
+            usable = [name for name in chosen if has_bundles or name != TRUST_BUNDLE_PUBLISHER]
+            return ControllerManager(own, table, controllers=usable, resources=resources)
 
         run = with_leader_election(
             "controller-manager", create_manager, lease_name, lease_namespace, own_part, **leader_election

@@ -1,11 +1,12 @@
-"""Deletes old certificate signing requests (pkg/controller/certificates/cleaner)."""
+"""Deletes old CSRs and PodCertificateRequests (pkg/controller/certificates/cleaner)."""
 
 from collections.abc import Sequence
 from typing import Any, Final
 
 from cryptography.x509 import load_pem_x509_certificate
 
-from kube.api.types.certificates_v1 import CertificateSigningRequest
+from kube.api.types.certificates_v1 import CertificateSigningRequest, PodCertificateRequest
+from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import to_seconds
 from kube.controllers.certificates.rules import APPROVED, DENIED, FAILED
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
@@ -59,4 +60,29 @@ class CSRCleanerController:
         if left > 0:
             return Result(requeue_after=left) if left < float("inf") else Result()
         await delete(self._client, found)
+        return Result()
+
+
+class PodCertificateRequestCleaner:
+    """Deletes each PodCertificateRequest after 15 minutes, whether or not it was answered."""
+
+    name = "podcertificaterequest-cleaner"
+    workers = 1
+
+    def __init__(self, environment: Environment) -> None:
+        self._client = environment.client
+        self._now = environment.now
+        self._requests = environment.listers.lister(PodCertificateRequest)
+
+    def watches(self) -> Sequence[Watch[Any]]:
+        return (Watch(PodCertificateRequest, own_key),)
+
+    async def reconcile(self, key: str) -> Result:
+        request = self._requests.get_by_key(key)
+        if request is None or request.metadata.creation_timestamp is None:
+            return Result()
+        remaining = to_seconds(request.metadata.creation_timestamp) + HOUR / 4 - self._now()
+        if remaining > 0:
+            return Result(requeue_after=remaining)
+        await delete(self._client, request, preconditions=Preconditions(uid=request.metadata.uid))
         return Result()

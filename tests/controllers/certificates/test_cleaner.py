@@ -12,6 +12,7 @@ from kube.api.types.certificates_v1 import (
     CertificateSigningRequestCondition,
     CertificateSigningRequestSpec,
     CertificateSigningRequestStatus,
+    PodCertificateRequest,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
@@ -90,3 +91,12 @@ async def test_an_expired_certificate_counts_only_with_a_dated_approval(kind, up
     status = CertificateSigningRequestStatus(conditions=(condition,), certificate=expired)
     request = CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)
     assert await Stepper("csrcleaner", request).reconcile("a") == actions
+
+
+@pytest.mark.parametrize(("age", "action"), [(0, "requeue 900"), (899, "requeue 1"), (900, "delete")])
+async def test_a_pod_certificate_request_is_deleted_after_15_minutes(age, action):
+    created = time_from_unix_seconds(1_700_000_000 - age)
+    request = PodCertificateRequest(
+        metadata=ObjectMeta(name="a", namespace="default", creation_timestamp=created)
+    )
+    assert (await Stepper("podcertificaterequest-cleaner", request).reconcile("default/a")).startswith(action)

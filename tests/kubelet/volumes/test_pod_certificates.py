@@ -12,41 +12,41 @@ from kube import Cluster
 from kube.api.types.certificates_v1 import PodCertificateRequest, PodCertificateRequestStatus
 from kube.api.types.core_v1 import Container, Node, Pod, PodCertificateProjection, PodSpec, ServiceAccount
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
-from kube.apimachinery.time import time_from_unix_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.kubelet.volumes.pod_certificates import POLL_SECONDS, PodCertificateManager
 
-NOW = datetime.now(UTC).replace(microsecond=0)
 DAY = timedelta(days=1)
 SOURCE = PodCertificateProjection(signer_name="example.com/signer", key_type="ED25519")
 
 
 def sign(request: PodCertificateRequest) -> PodCertificateRequestStatus:
     """What the signer answers."""
+    now = datetime.fromtimestamp(to_seconds(request.metadata.creation_timestamp), UTC)
     proof = x509.load_der_x509_csr(request.spec.stub_pkcs10_request)
     assert proof.is_signature_valid
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, request.spec.pod_name)])
     certificate = (
-        x509.CertificateBuilder(name, name, proof.public_key(), 1, NOW, NOW + DAY)
+        x509.CertificateBuilder(name, name, proof.public_key(), 1, now, now + DAY)
         .sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
         .public_bytes(serialization.Encoding.PEM)
     )
     return PodCertificateRequestStatus(
         conditions=(condition("Issued"),),
         certificate_chain=certificate.decode(),
-        not_before=time_from_unix_seconds(NOW.timestamp()),
-        begin_refresh_at=time_from_unix_seconds((NOW + DAY / 2).timestamp()),
-        not_after=time_from_unix_seconds((NOW + DAY).timestamp()),
+        not_before=time_from_unix_seconds(now.timestamp()),
+        begin_refresh_at=time_from_unix_seconds((now + DAY / 2).timestamp()),
+        not_after=time_from_unix_seconds((now + DAY).timestamp()),
     )
 
 
 def condition(kind: str) -> Condition:
-    time = time_from_unix_seconds(NOW.timestamp())
+    time = time_from_unix_seconds(0)
     return Condition(type=kind, status="True", reason="Signer", message="as asked", last_transition_time=time)
 
 
 @pytest.mark.kube_cluster(nodes=1)
 async def test_a_certificate_is_issued_and_renewed(kube_cluster: Cluster):
-    client, now = kube_cluster.client, NOW.timestamp()
+    client, now = kube_cluster.client, datetime.now(UTC).timestamp()
     spec = PodSpec(containers=(Container(name="main", image="i"),), node_name="node-0")
     pod = await client.create(Pod(metadata=ObjectMeta(name="web", namespace="default"), spec=spec))
     certificates = PodCertificateManager(client, lambda: now)
@@ -69,7 +69,8 @@ async def test_a_certificate_is_issued_and_renewed(kube_cluster: Cluster):
             await credential()
     await answer()
     first, until = await credential()
-    assert until == first.refresh_at == now + DAY.total_seconds() / 2
+    (request,) = await client.list(PodCertificateRequest)
+    assert until == first.refresh_at == to_seconds(request.status.begin_refresh_at)
     now = until
     assert await credential() == (first, now + POLL_SECONDS), "the old one is valid until there is a new one"
     await answer(PodCertificateRequestStatus(conditions=(condition("Denied"),)))

@@ -9,7 +9,11 @@ from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.batch_v1 import CronJob, Job
-from kube.api.types.certificates_v1 import CertificateSigningRequest
+from kube.api.types.certificates_v1 import (
+    CertificateSigningRequest,
+    ClusterTrustBundle,
+    PodCertificateRequest,
+)
 from kube.api.types.core_v1 import (
     ConfigMap,
     Endpoints,
@@ -61,6 +65,8 @@ KINDS: Final = (
     Secret,
     ClusterRole,
     CertificateSigningRequest,
+    ClusterTrustBundle,
+    PodCertificateRequest,
     ValidatingAdmissionPolicy,
     StorageVersionMigration,
     VolumeAttachment,

@@ -4,23 +4,20 @@ and reject CSRs for the group `system:masters`.
 Source of the semantics: plugin/pkg/admission/certificates, pkg/certauthorization; KEP-1513.
 """
 
-from functools import partial
 from typing import Final
 
 from cryptography import x509
-from msgspec.structs import replace
 
 from kube.api.types.certificates_v1 import CertificateSigningRequest, ClusterTrustBundle
 from kube.apimachinery.gofmt import quote
+from kube.apimachinery.meta.accessor import only_changes_gc_fields
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, WRITE, Name, forbidden_error
 from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.authorization.interface import (
-    Attributes,
     Authorizer,
-    Decision,
-    retry_while_authorization_pending,
 )
+from kube.apiserver.authorization.signers import is_authorized_for_signer
 
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
 _UPDATE: Final[frozenset[Operation]] = frozenset(("UPDATE",))
@@ -37,19 +34,8 @@ class _SignerPermissionPlugin:
     async def _require_signer_permission(
         self, ctx: AdmissionContext, verb: str, signer: str, what: str
     ) -> None:
-        """Raises ApiError (403) unless the user is authorized for the signer or its whole domain
-        (`kubernetes.io/*`).
-        """
-        asked = Attributes(
-            user=ctx.user, verb=verb, api_group="certificates.k8s.io", api_version="*", resource="signers"
-        )
-        for name in (signer, f"{signer.partition('/')[0]}/*"):
-            verdict = await retry_while_authorization_pending(
-                partial(self._authorizer.authorize, replace(asked, name=name))
-            )
-            if verdict.decision is Decision.ALLOW:
-                return
-        raise forbidden_error(ctx, f"user not permitted to {verb} {what} signerName {quote(signer)}")
+        if not await is_authorized_for_signer(self._authorizer, ctx.user, verb, signer):
+            raise forbidden_error(ctx, f"user not permitted to {verb} {what} signerName {quote(signer)}")
 
 
 class CertificateApproval(_SignerPermissionPlugin):
@@ -83,12 +69,12 @@ class ClusterTrustBundleAttest(_SignerPermissionPlugin):
     resources = _TRUST_BUNDLE_RESOURCES
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """Requires the `attest` permission for the bundle's signer. An update that leaves the spec unchanged
-        is exempt, so that storage migration can rewrite ClusterTrustBundles.
+        """Requires the `attest` permission for the bundle's signer. Storage migration and garbage collection
+        are exempt. A change of labels is not, because pods select bundles by them.
         """
         new: ClusterTrustBundle = ctx.object
         old: ClusterTrustBundle | None = ctx.old_object
-        if new.spec.signer_name and (old is None or old.spec != new.spec):
+        if new.spec.signer_name and (old is None or not only_changes_gc_fields(new, old)):
             await self._require_signer_permission(ctx, "attest", new.spec.signer_name, "for")
 
 

@@ -1,11 +1,11 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
-"""Strategies for CertificateSigningRequests. The server records the requester, and approvers use the
-``approval`` subresource.
+"""Strategies for CertificateSigningRequests and PodCertificateRequests.
 
-Source of the semantics: pkg/registry/certificates/certificates/strategy.go.
+Source of the semantics: pkg/registry/certificates.
 """
 
-from typing import ClassVar, Final
+from functools import partial
+from typing import Any, ClassVar, Final
 
 from msgspec.structs import replace
 
@@ -14,7 +14,13 @@ from kube.api.types.certificates_v1 import (
     CertificateSigningRequestCondition,
     CertificateSigningRequestStatus,
 )
+from kube.api.validation.pod_certificate_request import validate_status_update
+from kube.api.validation_base.field import collect_errors
+from kube.apimachinery.field import FieldError
+from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import Time, time_from_unix_seconds
+from kube.apiserver.authorization.interface import Authorizer
+from kube.apiserver.authorization.signers import is_authorized_for_signer
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
@@ -59,6 +65,25 @@ class CertificateApprovalStrategy(StatusStrategy):
     ) -> CertificateSigningRequest:
         conditions = _fill_condition_timestamps(new.status.conditions, old, time_from_unix_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(old.status, conditions=conditions))
+
+
+class PodCertificateStatusStrategy(StatusStrategy):
+    """Lets only the signer that a PodCertificateRequest names answer it."""
+
+    def __init__(self, parent: Strategy, authorizer: Authorizer) -> None:
+        super().__init__(parent)
+        self._authorizer = authorizer
+
+    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+        if old is None or new.status == old.status:
+            return
+        signer = old.spec.signer_name
+        if not await is_authorized_for_signer(self._authorizer, ctx.user, "sign", signer):
+            why = f'User {quote(ctx.user.username)} is not permitted to "sign" for signer {quote(signer)}'
+            raise self.forbid_spec_field(old, "signerName", why)
+
+    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+        return collect_errors(partial(validate_status_update, now=ctx.now), new, old, features=ctx.features)
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:

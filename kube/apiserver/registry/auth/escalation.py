@@ -15,7 +15,7 @@ from kube.api.resources import Resource
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding
 from kube.apimachinery.errors import ApiError, forbidden, not_found, with_error_source
 from kube.apimachinery.gofmt import quote, quote_all
-from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apimachinery.meta.accessor import only_changes_gc_fields
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.authentication.interface import MASTERS
 from kube.apiserver.authorization.interface import (
@@ -214,16 +214,5 @@ class EscalationCheckStrategy(Strategy):
         self._roles = roles
 
     async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
-        if old is None or not _only_changes_gc_fields(new, old):
+        if old is None or not only_changes_gc_fields(new, old):
             await self._guard.confirm_no_escalation(ctx, new, self._roles)
-
-
-def _only_changes_gc_fields(new: Any, old: Any) -> bool:
-    """Returns whether an update changes only ownerReferences and finalizers, as the garbage collector does."""
-
-    def without_gc_fields(obj: Any) -> Any:
-        meta: ObjectMeta = obj.metadata
-        kept = replace(meta, owner_references=(), finalizers=(), managed_fields=(), resource_version="")
-        return replace(obj, metadata=kept)
-
-    return bool(without_gc_fields(new) == without_gc_fields(old))

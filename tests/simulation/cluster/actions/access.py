@@ -18,7 +18,11 @@ from kube.api.helpers.legacy_tokens import (
     format_date,
 )
 from kube.api.helpers.legacy_tokens import TYPE as ACCOUNT_TOKEN
-from kube.api.types.certificates_v1 import CertificateSigningRequest
+from kube.api.types.certificates_v1 import (
+    CertificateSigningRequest,
+    ClusterTrustBundle,
+    PodCertificateRequest,
+)
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole
 from kube.apimachinery.time import time_from_unix_seconds
@@ -67,12 +71,14 @@ async def delete_default_account(users: Users) -> str | None:
 
 
 async def spoil_certificates(users: Users) -> str | None:
-    """Delete or overwrite the certificates that every namespace has."""
+    """Delete or overwrite the certificates that every namespace has, and delete their ClusterTrustBundle."""
     namespace = users.chance.choice(NAMESPACES)
     if users.chance.random() < 0.5:
         await users.delete(ConfigMap, namespace, PUBLISHED)
     else:
         await users.client.patch(ConfigMap, PUBLISHED, {"data": {"ca.crt": "mine"}}, namespace=namespace)
+    for bundle in await users.client.list(ClusterTrustBundle):
+        await users.client.delete(ClusterTrustBundle, bundle.metadata.name)
     return "Published certificates spoilt"
 
 
@@ -99,13 +105,20 @@ async def ask_for_certificate(users: Users) -> str | None:
     signer = users.chance.choice(tuple(_SIGNERS))
     usages = ["digital signature", _SIGNERS[signer]]
     names = (node,) if "server auth" in usages else ()
-    spec = {"signerName": signer, "usages": usages, "request": _request(users.chance, node, names)}
+    request = _request(users.chance, node, names)
+    spec = {"signerName": signer, "usages": usages, "request": request.public_bytes(Encoding.PEM)}
     asked = _meta(f"{node}-{users.chance.suffix()}") | {"spec": spec}
     await users.client.create(msgspec.convert(asked, CertificateSigningRequest))
+    owners = {
+        f"{owner}{part}": "a" for owner in ("pod", "serviceAccount", "node") for part in ("Name", "UID")
+    }
+    for_pod = {"signerName": signer, "stubPKCS10Request": request.public_bytes(Encoding.DER), **owners}
+    asked = _meta(asked["metadata"]["name"], "default") | {"spec": for_pod}
+    await users.client.create(msgspec.convert(asked, PodCertificateRequest))
     return "Certificate asked for"
 
 
-def _request(chance: SeededRandom, node: str, names: tuple[str, ...]) -> bytes:
+def _request(chance: SeededRandom, node: str, names: tuple[str, ...]) -> x509.CertificateSigningRequest:
     subject = x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:nodes"),
@@ -117,7 +130,7 @@ def _request(chance: SeededRandom, node: str, names: tuple[str, ...]) -> bytes:
         found = x509.SubjectAlternativeName([x509.DNSName(name) for name in names])
         builder = builder.add_extension(found, critical=False)
     key = Ed25519PrivateKey.from_private_bytes(chance.randbytes(32))  # its signatures are not random
-    return builder.sign(key, None).public_bytes(Encoding.PEM)
+    return builder.sign(key, None)
 
 
 async def invite_node(users: Users) -> str | None:

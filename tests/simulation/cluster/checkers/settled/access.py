@@ -8,7 +8,11 @@ from kube.api.helpers.bootstrap_tokens import TYPE as JOIN_TOKEN
 from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, INVALID_SINCE
 from kube.api.helpers.legacy_tokens import TYPE as ACCOUNT_TOKEN
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy
-from kube.api.types.certificates_v1 import CertificateSigningRequest
+from kube.api.types.certificates_v1 import (
+    CertificateSigningRequest,
+    ClusterTrustBundle,
+    PodCertificateRequest,
+)
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node, Secret, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole
 from kube.api.types.storagemigration_v1 import StorageVersionMigration
@@ -34,6 +38,10 @@ def namespaces(view: View) -> Iterator[str]:
             yield f"namespace {name} has no default account"
         if name not in published or published[name] != published.get("kube-system"):
             yield f"namespace {name} does not have the certificates of the API server"
+    if [{"ca.crt": each.spec.trust_bundle} for each in view.of(ClusterTrustBundle)] != [
+        published.get("kube-system")
+    ]:
+        yield "no ClusterTrustBundle has the certificates of the API server"
 
 
 def account_tokens(view: View) -> Iterator[str]:
@@ -88,6 +96,9 @@ def certificates(view: View) -> Iterator[str]:
             yield f"request {name} has no certificate"
         if view.now - to_seconds(created) > DAY:
             yield f"request {name} was not deleted after a day"
+    for request in view.of(PodCertificateRequest):
+        if view.now - to_seconds(request.metadata.creation_timestamp or Time("")) > 20 * 60:
+            yield f"PodCertificateRequest {request.metadata.name} was not deleted after 20 minutes"
 
 
 def policies(view: View) -> Iterator[str]:
