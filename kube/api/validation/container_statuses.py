@@ -30,6 +30,9 @@ def validate_container_statuses(pod: v1.Pod, field: Field) -> None:
         ("initContainerStatuses", status.init_container_statuses, spec.init_containers),
         ("ephemeralContainerStatuses", status.ephemeral_container_statuses, ()),
     )
+    if "ImageVolumeWithDigest" in field.features:
+        for name, statuses, _ in lists:
+            field.child(name).validate_each(statuses, _validate_image_volumes)
     if not any(each.user or each.allocated_resources_status for _, statuses, _ in lists for each in statuses):
         return
     for name, statuses, _ in lists:
@@ -47,6 +50,15 @@ def validate_container_statuses(pod: v1.Pod, field: Field) -> None:
             container = next((c for c in containers if c.name == each.name), None)
             for resource_field, resource in at.iter_items(each.allocated_resources_status):
                 _validate_resource_status(resource, container, resource_field)
+
+
+def _validate_image_volumes(status: v1.ContainerStatus, field: Field) -> None:
+    for mount_field, mount in field.child("volumeMounts").iter_items(status.volume_mounts):
+        if mount.volume_status is not None and (image := mount.volume_status.image) is not None:
+            at = mount_field.child("volumeStatus", "imageVolumeStatus", "imageRef")
+            if not image.image_ref:
+                at.required("imageRef must not be empty")
+            at.check_max_bytes(image.image_ref, 256)
 
 
 def _validate_user(user: v1.LinuxContainerUser, os_name: str, field: Field) -> None:

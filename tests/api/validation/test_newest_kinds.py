@@ -7,7 +7,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from kube import Cluster
+from kube import ApiError, Cluster
 from kube.api.types.certificates_v1 import PodCertificateRequest
 from kube.api.types.storagemigration_v1 import StorageVersionMigration
 from tests.compatibility.certificates import (
@@ -103,3 +103,13 @@ async def test_invalid_objects_of_earlier_releases_can_be_labelled_and_deleted()
             await client.delete(kind, "A:")
             await client.patch(kind, "A:", {"metadata": {"finalizers": None}})
             assert not (await client.list(kind)).items
+
+
+async def test_the_status_of_an_image_volume_names_its_image():
+    async with Cluster(nodes=0, feature_gates={"ImageVolumeWithDigest": True}) as cluster:
+        await cluster.client.apply(
+            "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}"
+        )
+        status = {"containerStatuses": [{"name": "a", "volumeMounts": [{"volumeStatus": {"image": {}}}]}]}
+        with pytest.raises(ApiError, match="imageRef must not be empty"):
+            await cluster.client.patch("pod", "a", {"status": status}, subresource="status")
