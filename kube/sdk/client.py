@@ -32,10 +32,10 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Event, EventSource, Namespace, Pod, PodExecOptions, PodLogOptions, Secret
 from kube.apimachinery import fields
-from kube.apimachinery.arguments import check_argument_types, find_misspelled_name
 from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.apiserver.webhook.in_process import InProcessWebhooks
+from kube.base.arguments import check_argument_types, find_misspelled_name
 from kube.base.cache import LruCache
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom

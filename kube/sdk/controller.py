@@ -12,11 +12,11 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from pathlib import Path
 from typing import Any, Final, Generic
 
-from kube.apimachinery.arguments import check_argument_types, explain_unknown_arguments, identity_converter
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.arguments import check_argument_types, explain_unknown_arguments, identity_converter
 from kube.base.callbacks import require_non_async_function
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, parse_positive_duration

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, Literal, TypedDict, Unpa
 import msgspec
 from msgspec import Meta, Struct, StructMeta
 
-from kube.apimachinery.arguments import unknown_argument_error
 from kube.apimachinery.meta.struct import ApiStruct, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.arguments import unknown_argument_error
 
 
 def cel_rule(

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from math import ceil
 from typing import Any, Concatenate, Final, Generic, Literal, NamedTuple, get_type_hints
 
-from kube.apimachinery.arguments import explain_unknown_arguments
 from kube.apimachinery.labels import parse_label_selector
+from kube.base.arguments import explain_unknown_arguments
 from kube.base.durations import Span, parse_positive_duration
 from kube.client.kinds import Kind, T, get_api_version_and_kind, is_user_class
 from kube.client.typed import Selector, build_request_options

@@ -7,7 +7,7 @@ from typing import Any, Literal
 
 import pytest
 
-from kube.apimachinery.arguments import check_argument_types, coerce_argument
+from kube.base.arguments import check_argument_types, coerce_argument
 
 
 def taken(form: Any, value: Any) -> Any:
