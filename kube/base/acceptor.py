@@ -45,6 +45,7 @@ _PLAIN_HTTP_RESPONSE: Final = (
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
 )
 """The response of Go's server."""
+_EMPTY_CLIENT_HELLO: Final = bytes.fromhex("1603010004 01000000")
 _ACCEPTS_PER_ITERATION: Final = 32
 _ACCEPT_RETRY_SECONDS: Final = 0.05
 _HANDSHAKE_COST_MICROSECONDS: Final = 1000
@@ -97,6 +98,27 @@ class _AlertingContext:
             raise
 
 
+async def _can_send_alerts(context: ssl.SSLContext, seconds: float) -> bool:
+    """Tries ``_AlertingContext`` on a private connection, because it relies on internals of Python and uvloop."""
+    try:
+        client, server = socket.socketpair()
+        with client:
+            client.send(_EMPTY_CLIENT_HELLO)
+            alerting: Any = _AlertingContext(context, server)
+            try:
+                await asyncio.get_running_loop().connect_accepted_socket(
+                    asyncio.Protocol, server, ssl=alerting, ssl_handshake_timeout=seconds
+                )
+            except (TypeError, AttributeError):  # the loop may not have taken over the socket
+                server.close()
+                raise
+    except ssl.SSLError:  # OpenSSL has seen the message
+        return True
+    except Exception as error:  # noqa: BLE001  # changed internals can raise anything
+        log.warning("failed TLS handshakes will end without an alert", error=repr(error))
+    return False
+
+
 class ConnectionAcceptor:
     def __init__(
         self,
@@ -123,6 +145,8 @@ class ConnectionAcceptor:
         self._listeners: list[_AcceptTrackingSocket] = []
         self._accepting = TaskOwner("acceptor")
         self._connecting = TaskOwner("handshakes")
+        self._sends_alerts: bool | None = None
+        self._alert_trial = asyncio.Lock()
         self._last_warned: dict[str, float] = {}
 
     @property
@@ -218,6 +242,8 @@ class ConnectionAcceptor:
         loop = asyncio.get_running_loop()
         is_answered = bool(self._options) and await self._answer_plain_http(connected)
         if self._options and not is_answered:
+            if self._sends_alerts is None:
+                await self._try_alerts()
             await checkpoint(_HANDSHAKE_COST_MICROSECONDS, "handshakes")
             QUEUE.set("requests")  # the connection's tasks inherit this context
         listener.accepted.pop(connected, None)
@@ -225,7 +251,7 @@ class ConnectionAcceptor:
             connected.close()
             return
         options = dict(self._options)
-        if options:
+        if self._sends_alerts:
             options["ssl"] = _AlertingContext(options["ssl"], connected)
         try:
             await loop.connect_accepted_socket(self._protocol_factory, connected, **options)
@@ -238,6 +264,12 @@ class ConnectionAcceptor:
                 )
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))
+
+    async def _try_alerts(self) -> None:
+        async with self._alert_trial:
+            if self._sends_alerts is None:
+                options = self._options
+                self._sends_alerts = await _can_send_alerts(options["ssl"], options["ssl_handshake_timeout"])
 
     async def _answer_plain_http(self, connected: socket.socket) -> bool:
         """Responds with 400 if the client speaks HTTP to this TLS port. Returns False if the TLS handshake should

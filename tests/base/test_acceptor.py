@@ -302,6 +302,39 @@ async def test_a_refused_handshake_gets_an_alert():
     assert response[:1] == b"\x15"
 
 
+class UnrecognizedContext:
+    """Fails uvloop's type check, and lacks the method that asyncio calls."""
+
+    def __init__(self, *_):
+        pass
+
+
+@pytest.mark.parametrize(
+    ("name", "replacement"),
+    [
+        ("_AlertingContext", UnrecognizedContext),
+        ("_AlertingContext.wrap_bio", lambda *_, **__: vars(object())),
+        ("_AlertingContext._do_handshake", lambda: None),
+    ],
+    ids=["context is refused", "SSLObject has slots", "do_handshake has other arguments"],
+)
+async def test_tls_works_from_the_first_connection_if_internals_change(monkeypatch, name, replacement):
+    monkeypatch.setattr(f"kube.base.acceptor.{name}", replacement)
+
+    async def echo():
+        reader, writer = await asyncio.open_connection(
+            "127.0.0.1", listening.port, ssl=listening.client_context
+        )
+        writer.write(b"hello")
+        response = await reader.readexactly(5)
+        writer.close()
+        await writer.wait_closed()
+        return response
+
+    async with Listening(True) as listening:
+        assert await asyncio.gather(echo(), echo()) == [b"HELLO", b"HELLO"]
+
+
 async def test_a_burst_of_handshakes_is_spread_over_iterations_of_the_loop(monkeypatch):
     begun = []
     wrap = _AlertingContext.wrap_bio
