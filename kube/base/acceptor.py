@@ -161,7 +161,7 @@ class ConnectionAcceptor:
     def listening_sockets(self) -> tuple[socket.socket, ...]:
         return tuple(self._listeners)
 
-    async def listen(self, host: str, port: int, *, backlog: int = 1024) -> None:
+    async def listen(self, host: str | None, port: int, *, backlog: int = 1024) -> None:
         """Listen on all addresses of the host. Port 0 picks a free port. Raises OSError."""
         found = await asyncio.get_running_loop().getaddrinfo(
             host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -171,7 +171,7 @@ class ConnectionAcceptor:
             try:
                 self.serve(socket.create_server(address, family=family, backlog=backlog))
             except OSError as error:
-                if error.errno != errno.EADDRNOTAVAIL:
+                if error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
                     await self.aclose()
                     raise
                 # Skip an unavailable address. For example, localhost can resolve to ::1 on a host without

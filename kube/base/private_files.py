@@ -2,10 +2,14 @@
 
 import errno
 import os
+import stat
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
+
+from kube.base.durable_files import replace_durably
 
 _SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108  # only a private directory is created there
 _LEAST_FREE_BYTES: Final = 1 << 20
@@ -13,6 +17,29 @@ _LEAST_FREE_BYTES: Final = 1 << 20
 
 def is_disk_full_error(error: BaseException | None) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
+
+
+def ensure_private_directory(path: Path) -> Path:
+    """Creates a directory that only its owner can enter, or corrects its mode. Its parent must exist.
+
+    Raises PermissionError if another user may have planted it, or another OSError.
+    """
+    try:
+        found = path.lstat()
+    except FileNotFoundError:
+        path.mkdir(mode=0o700, exist_ok=True)
+        found = path.lstat()
+    if sys.platform != "win32":
+        is_own = found.st_uid == os.geteuid()
+        if not is_own:
+            # Root may open a user's data directory, and a network file system may map the owners.
+            parent = path.parent.stat()
+            if parent.st_mode & stat.S_ISVTX or found.st_uid not in (0, parent.st_uid):
+                message = "the directory belongs to another user: remove it, or change its owner"
+                raise PermissionError(errno.EPERM, message, str(path))
+        if found.st_mode & 0o077 and (is_own or os.geteuid() == 0):
+            path.chmod(0o700)
+    return path
 
 
 @contextmanager
@@ -45,7 +72,7 @@ def overwrite_owner_only_file(path: Path, data: bytes) -> None:
 
 
 def write_owner_only_file(path: Path, data: bytes) -> None:
-    """Atomically replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
+    """Atomically and durably replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
     from tempfile import mkstemp  # noqa: PLC0415  # lazy import: tempfile would slow down startup
 
     target = path.resolve() if path.is_symlink() else path
@@ -53,9 +80,7 @@ def write_owner_only_file(path: Path, data: bytes) -> None:
     try:
         with os.fdopen(handle, "wb") as file:
             file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        Path(temporary).replace(target)
+        replace_durably(Path(temporary), target)
     except BaseException:
         Path(temporary).unlink(missing_ok=True)
         raise

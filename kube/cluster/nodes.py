@@ -275,8 +275,13 @@ class ClusterNodes:
         """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
         runtime = config.runtime or self._config.runtime
         if runtime == RUNTIMES[0]:
-            return shared.create_node(config)
+            return shared.create_node(self._fit_to_machine(config) if self._config.fit_machine else config)
         return await self._ensure_container_node_factory().create_node(config, shared, runtime, self._system)
+
+    def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
+        from kube.cri.programs.capacity import divide_machine  # noqa: PLC0415  # lazy import: few clusters need it
+
+        return replace(config, capacity={**divide_machine(len(self.configs) or 1), **config.capacity})
 
     def default_config(self, name: str) -> KubeletConfig:
         """Returns the configuration for an additional node, with an unused IP address. Raises ValueError if

@@ -57,6 +57,7 @@ class ClusterPrograms:
             partial(PodProgram, connect=self._create_pod_client),
             network=self._create_network(nodes),
             prints_logs=config.print_logs,
+            fits_machine=config.fit_machine,
             directories=PodDirectories(config.nodes_dir),
         )
 
@@ -81,7 +82,7 @@ class ClusterPrograms:
 
     def recover(self, nodes_dir: Path, pods: Sequence[Pod]) -> None:
         """Takes over the files of an earlier process."""
-        self.runner.directories.recover({pod.metadata.uid for pod in pods})
+        self.runner.recover({pod.metadata.uid for pod in pods})
         if (nodes_dir / VOLUMES_DIR_NAME).is_dir():
             self.open_volumes()
 

@@ -6,6 +6,8 @@ from pathlib import Path
 from tempfile import gettempdir, mkdtemp
 from typing import Final
 
+from kube.base.durable_files import make_durable_directory
+from kube.base.private_files import ensure_private_directory
 from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.cri.machine import INIT_SOCKET_NAME, remove_leftover_node_cgroups
 
@@ -29,10 +31,11 @@ class NodeDirectoryRoot:
             _remove_abandoned_dirs()
             root = self._temporary = Path(mkdtemp(prefix=_PREFIX))
             (root / _OWNER_PROCESS_FILE).write_text(unique_process_id())
-        folder = root / node
-        folder.mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o700)  # keep pod logs and volumes private
-        return folder
+        if self.kept is None:
+            ensure_private_directory(root)  # a cleanup of temporary files may have removed it
+        else:
+            make_durable_directory(root)
+        return ensure_private_directory(root / node)
 
     def list_temporary_dirs(self) -> list[Path]:
         """Returns the node directories that are deleted when the cluster stops."""

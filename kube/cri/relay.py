@@ -12,6 +12,8 @@ from typing import Final, NamedTuple
 
 from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.descriptors import require_free_descriptor
+from kube.base.reserve_guard import must_reject
 from kube.base.streams import write_and_drain, write_eof
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_connection_from_this_process
@@ -126,7 +128,7 @@ class TCPProxy:
 
 def start_proxy_task(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
     """Proxies a connection in a new task. The client is closed even if the task is cancelled before it starts."""
-    if tasks.closed:
+    if tasks.closed or must_reject(client[1].get_extra_info("socket")):
         client[1].close()
     else:
         tasks.start(_proxy_connection(client, dial), name="connection").add_done_callback(
@@ -140,6 +142,7 @@ async def _proxy_connection(client: Streams, dial: Callable[[], Awaitable[Stream
     """
     server: Streams | None = None
     try:
+        require_free_descriptor()
         server = await dial()
         await asyncio.gather(_copy_stream(client[0], server[1]), _copy_stream(server[0], client[1]))
     except (OSError, RuntimeServiceError):

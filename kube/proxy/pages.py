@@ -4,8 +4,16 @@ import asyncio
 import socket
 from collections.abc import Callable
 
+from kube.base.reserve_guard import GuardedListener, must_reject
 from kube.base.wire.pages import Reply, SimpleHttpResponse, SingleRequestHTTPProtocol
 from kube.proxy.network import NodeNetworkNamespace
+
+
+class _GuardedProtocol(SingleRequestHTTPProtocol):
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        if must_reject(transport.get_extra_info("socket")):
+            transport.close()
 
 
 async def start_http_server(
@@ -16,14 +24,14 @@ async def start_http_server(
     def handle_request(_method: str, target: str, reply: Reply) -> None:
         reply(page(target.partition("?")[0]))
 
-    listening = await network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
+    listening = GuardedListener(await network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET))
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if ":" in ip:
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listening.bind((ip, port))
         return await asyncio.get_running_loop().create_server(
-            lambda: SingleRequestHTTPProtocol(handle_request), sock=listening
+            lambda: _GuardedProtocol(handle_request), sock=listening
         )
     except OSError:
         listening.close()

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.reserve_guard import GuardedListener
 from kube.cri.interface import RuntimeServiceError
 from kube.proxy.endpoints import Address
 from kube.proxy.userspace.balancer import Frontend
@@ -125,6 +126,7 @@ class LoopbackPorts:
 
         make = TcpListener if is_tcp else partial(UdpListener, clock=self._clock)
         listener = make(self._nodes, choose_endpoints, self._tasks)
+        listening = GuardedListener(listening)
         try:
             await listener.listen(listening, (self.address, port.number))
         except BaseException as error:

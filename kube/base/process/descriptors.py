@@ -4,6 +4,7 @@ Without a reserve, client connections could use up all descriptors, and a server
 log. etcd has the same reserve (``ReservedInternalFDNum``).
 """
 
+import errno
 import os
 import sys
 from typing import Final
@@ -25,6 +26,12 @@ if sys.platform == "win32":
     def are_file_descriptors_scarce() -> bool:
         """Returns False, because Windows has no open file limit."""
         return False
+
+    def is_reserved(descriptor: int) -> bool:  # noqa: ARG001  # same signature as on other platforms
+        return False
+
+    def count_free_descriptors() -> int:
+        return _FALLBACK_OPEN_FILE_LIMIT
 else:
 
     def raise_open_file_limit() -> None:
@@ -51,10 +58,34 @@ else:
         """Returns whether the process has almost run out of file descriptors. The OS always allocates the
         lowest free descriptor, so opening a file shows how many are in use.
         """
-        limit = get_open_file_limit()
         try:
             descriptor = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
             return True
         os.close(descriptor)
-        return descriptor >= limit - min(RESERVED_DESCRIPTORS, limit // 4)
+        return is_reserved(descriptor)
+
+    def is_reserved(descriptor: int) -> bool:
+        return descriptor >= _get_first_reserved()
+
+    def count_free_descriptors() -> int:
+        """Leaves out the reserve. The time grows with the number of open files."""
+        try:
+            used = len(os.listdir("/dev/fd")) - 1  # noqa: PTH208  # faster than pathlib
+        except OSError:
+            return 0 if are_file_descriptors_scarce() else _get_first_reserved()
+        return _get_first_reserved() - used
+
+    def _get_first_reserved() -> int:
+        limit = get_open_file_limit()
+        return limit - min(RESERVED_DESCRIPTORS, limit // 4)
+
+
+def describe_shortage() -> str:
+    return f"too many open files: raise the limit of {get_open_file_limit()} with ulimit -n"
+
+
+def require_free_descriptor() -> None:
+    """Raises OSError if only the reserve is left."""
+    if are_file_descriptors_scarce():
+        raise OSError(errno.EMFILE, describe_shortage())

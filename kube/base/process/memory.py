@@ -3,11 +3,9 @@
 import math
 import os
 import sys
-from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
-_CONTAINER_LIMITS: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+from kube.base.process.machine_size import get_machine_memory
 
 
 def get_memory_limit_bytes() -> float:
@@ -17,10 +15,7 @@ def get_memory_limit_bytes() -> float:
         import resource  # noqa: PLC0415  # Windows lacks this module
 
         page = os.sysconf("SC_PAGE_SIZE")
-        limits.append(os.sysconf("SC_PHYS_PAGES") * page)
-        for path in _CONTAINER_LIMITS:
-            with suppress(OSError, ValueError):  # the file is absent, or says "max"
-                limits.append(int(Path(path).read_bytes()))
+        limits.append(get_machine_memory())
         address_space, statm = resource.getrlimit(resource.RLIMIT_AS)[0], Path("/proc/self/statm")
         if address_space != resource.RLIM_INFINITY and statm.exists():
             limits.append(address_space - int(statm.read_bytes().split()[0]) * page)

@@ -120,14 +120,15 @@ async def _create_program_runner(
     from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # lazy import: few nodes run host programs
 
     directories = PodDirectories(None if folder is None else Path.cwd() / folder)
+    connection = transport.connection
+    runner = HostProgramRunner(
+        rules, clock, lambda: (connection.server, connection.ca), PodProgram, directories=directories
+    )
     if folder is not None:
         with suppress(ApiError):  # the node must also start while the API server is down
             pods = await TypedClient(transport).list(Pod, field_selector=f"spec.nodeName={name}")
-            directories.recover({each.metadata.uid for each in pods})
-    connection = transport.connection
-    return HostProgramRunner(
-        rules, clock, lambda: (connection.server, connection.ca), PodProgram, directories=directories
-    )
+            runner.recover({each.metadata.uid for each in pods})
+    return runner
 
 
 def _open_volumes(

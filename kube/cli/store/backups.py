@@ -12,6 +12,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import StallTolerantClock, SystemClock
+from kube.base.durable_files import replace_durably
 from kube.cli.errors import CommandError
 from kube.etcd.backup.file import Backup, encode_backup, read_backup, rebuild_snapshot_from_storage
 from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
@@ -39,9 +40,7 @@ async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> 
             async with contextlib.aclosing(pieces):
                 async for piece in pieces:
                     out.write(piece)
-            out.flush()
-            os.fsync(out.fileno())
-        part.replace(file)
+        replace_durably(part, file)
     except StoreError as error:
         part.unlink(missing_ok=True)
         raise CommandError(f"the store sent no snapshot: {error}") from None

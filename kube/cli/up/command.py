@@ -43,7 +43,7 @@ from kube.cluster.names import NamedCluster, reserve_cluster_name
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Running an application": ("--filename", "--recursive", "--program*", "--require-programs", "--print-logs", "--host-image"),
+    "Running an application": ("--filename", "--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
     "Nodes and pods": ("--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
@@ -170,6 +170,11 @@ GROUPS: Final = {
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
 @require_programs_option
+@click.option(
+    "--fit-machine",
+    is_flag=True,
+    help="Divide this machine's memory and CPUs among the simulated nodes, and enforce the memory limits of programs.",
+)
 @click.option(
     "--print-logs", is_flag=True, help="Print the logs of all programs and real containers to standard error."
 )

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from kube.base.durable_files import make_durable_directory, sync_to_disk
 from kube.base.private_files import is_disk_full_error, overwrite_owner_only_file, write_owner_only_file
 from kube.client.errors import KubeconfigError
 
@@ -40,13 +41,14 @@ def write_yaml(path: Path, tree: Mapping[str, Any], *, in_place_if_full: bool = 
 def write_text(path: Path, text: str, *, in_place_if_full: bool = False) -> None:
     """Writes the file atomically, readable only by its owner. Raises KubeconfigError."""
     try:
-        path.resolve().parent.mkdir(parents=True, exist_ok=True)
+        make_durable_directory(path.resolve().parent)
         try:
             write_owner_only_file(path, text.encode())
         except OSError as error:
             if not (in_place_if_full and is_disk_full_error(error) and path.exists()):
                 raise
             overwrite_owner_only_file(path, text.encode())
+            sync_to_disk(path)
     except OSError as error:
         raise KubeconfigError(f"cannot write {path}: {error.strerror}", path) from error
 

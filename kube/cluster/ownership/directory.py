@@ -60,7 +60,6 @@ async def open_directory(path: Path, store: Store, parts: AsyncExitStack) -> Dir
             was_moved = own_store is not None or (path / "nodes").is_dir()
             identity = DirectoryIdentity(rng.uid(), await _read_cluster_id(store), was_moved)
             write_owner_only_file(file, serializer.encode(identity))
-            disk.sync_dir()
         identity = serializer.decode(DirectoryIdentity, file.read_bytes())
         mark_store_external(disk)
     except OSError as error:

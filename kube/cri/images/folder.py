@@ -15,7 +15,6 @@ removes. All functions may block on disk I/O or a file lock, and may raise OSErr
 
 import errno
 import json
-import os
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -26,6 +25,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from kube.base.durable_files import replace_durably, sync_to_disk
 from kube.cri.images.image_root import ImageConfig
 
 if sys.platform != "win32":
@@ -152,7 +152,7 @@ class ImageDirectory:
         with self._lock_directory():
             if not self.has_layer(layer):
                 unpacked.rename(self.root / "layers" / layer)
-                _fsync_directory(self.root / "layers")
+                sync_to_disk(self.root / "layers")
 
     @contextmanager
     def open_temp_work_directory(self, layers: Iterable[str]) -> Iterator[Path]:
@@ -259,19 +259,8 @@ def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
 def _write_atomically(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:
     """Replaces a file atomically. The write survives a power failure only if ``is_synchronized`` is true."""
     new = path.with_name(f".{path.name}.new")
-    with new.open("wb") as file:
-        file.write(content)
-        if is_synchronized:
-            file.flush()
-            os.fsync(file.fileno())
-    new.replace(path)
+    new.write_bytes(content)
     if is_synchronized:
-        _fsync_directory(path.parent)
-
-
-def _fsync_directory(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+        replace_durably(new, path)
+    else:
+        new.replace(path)

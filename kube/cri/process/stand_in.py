@@ -12,6 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.reserve_guard import GuardedListener
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.machine import NodeLinuxNamespaces
@@ -100,7 +101,7 @@ class ExternalProgramBridge:
         opened.bind((host, port))
         passage = TCPProxy(f"port {port}", lambda _: connect_to_program_port())
         self._passages.append(passage)
-        await passage.start_accepting(opened)
+        await passage.start_accepting(GuardedListener(opened))
 
     async def _stream_log_and_exit_code(self, client: socket.socket, program: ContainerProcessOrTask) -> None:
         loop, log, number = asyncio.get_running_loop(), program.log, 0
@@ -110,6 +111,7 @@ class ExternalProgramBridge:
             mark = b"e" if line.stream == "stderr" else b"o"
             await loop.sock_sendall(client, mark + line.text.rstrip(b"\n") + b"\n")
             number += 1
+        log.trim_memory(0)  # the container's log file has the lines now
         await loop.sock_sendall(client, f"x{program.exit_code}\n".encode())
 
     async def _kill_on_container_exit(self, client: socket.socket, program: ContainerProcessOrTask) -> None:

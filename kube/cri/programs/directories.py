@@ -1,5 +1,6 @@
-"""The directories that hold the volumes and the saved logs of pods with programs."""
+"""The directories that hold the volumes and the logs of pods with programs."""
 
+import os
 import shutil
 from collections.abc import Collection
 from contextlib import suppress
@@ -8,111 +9,126 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
 
-import msgspec
-
 from kube.base.logging import USER, get_logger
+from kube.base.private_files import ensure_private_directory
 from kube.base.process.pids import has_process_exited, unique_process_id
-from kube.cri.programs.log import HostProgramContainerLog
 
 VOLUMES_DIR_NAME: Final = "persistent_volumes"
 """The name of the directory for PersistentVolume data, which real nodes use too. It can't collide with a
 node's directory, because node names can't contain an underscore.
 """
 _PODS_DIR_NAME: Final = "program_pods"
+_LOGS_DIR_NAME: Final = "program_logs"
 _TEMPORARY_PREFIX: Final = "kube-pods-"
 _OWNER_FILE_NAME: Final = "owner"
 _TMPFS_DIR: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
 
 class PodDirectories:
-    """Creates each directory at its first use. Methods raise OSError.
+    """Checks a directory at each use, because the system may clean its temporary files. Methods raise OSError.
 
     ``kept`` is a directory that survives restarts. Secrets and tokens are never written there.
     """
 
     def __init__(self, kept: Path | None = None) -> None:
         self.kept = kept
-        self.temporary: list[Path] = []
+        self._roots: dict[Path | None, Path] = {}
+        """The temporary directories by their parent, which is None for the system's default."""
+
+    @property
+    def temporary(self) -> list[Path]:
         """The directories that are removed when the cluster stops."""
-        self._saved_logs: dict[str, Path] = {}
-        """The log files by container ID."""
+        return list(self._roots.values())
 
-    @cached_property
-    def _disk(self) -> Path:
-        return self._create_temporary(None)
-
-    @cached_property
-    def _memory(self) -> Path:
-        try:
-            return self._create_temporary(_TMPFS_DIR)
-        except OSError:  # only Linux has /dev/shm
-            return self._disk
-
-    def _create_temporary(self, parent: Path | None) -> Path:
-        folder = Path(mkdtemp(prefix=_TEMPORARY_PREFIX, dir=parent))
-        self.temporary.append(folder)
-        (folder / _OWNER_FILE_NAME).write_text(unique_process_id())
+    def _ensure_temporary(self, parent: Path | None) -> Path:
+        if parent in self._roots:
+            try:
+                folder = ensure_private_directory(self._roots[parent])  # running pods know this path
+            except PermissionError:
+                get_logger(USER).warning(
+                    f"another user has replaced {self._roots.pop(parent)}: restart the pods that are running"
+                )
+            else:
+                _record_owner(folder)
+                return folder
+        folder = self._roots[parent] = Path(mkdtemp(prefix=_TEMPORARY_PREFIX, dir=parent))
+        _record_owner(folder)
         _remove_abandoned_siblings(folder)
         return folder
 
+    def _ensure_on_disk(self, name: str) -> Path:
+        root = self.kept or self._ensure_temporary(None)
+        try:
+            return ensure_private_directory(root / name)
+        except FileNotFoundError:
+            root.mkdir(mode=0o700, parents=True, exist_ok=True)
+            return ensure_private_directory(root / name)
+
     def ensure_pod_dir(self, pod_uid: str) -> Path:
-        folder = (self._disk if self.kept is None else self.kept / _PODS_DIR_NAME) / pod_uid
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        return folder
+        if self.kept is None:
+            return self._ensure_on_disk(pod_uid)
+        return ensure_private_directory(self._ensure_on_disk(_PODS_DIR_NAME) / pod_uid)
 
     def pod_tmpfs_dir(self, pod_uid: str) -> Path:
         """Returns a private directory for a pod's Secrets and tokens, on a tmpfs if the system has one."""
-        return self._memory / pod_uid
+        if self._has_tmpfs:
+            return self._ensure_temporary(_TMPFS_DIR) / pod_uid
+        return self._ensure_temporary(None) / pod_uid
+
+    @cached_property
+    def _has_tmpfs(self) -> bool:
+        try:
+            self._ensure_temporary(_TMPFS_DIR)
+        except OSError:  # only Linux has /dev/shm
+            return False
+        return True
+
+    def is_intact(self, path: str) -> bool:
+        """Returns whether a path is still in one of these directories, and not in another user's replacement."""
+        with suppress(OSError):
+            for root in self._roots.values():
+                if path.startswith(f"{root}{os.sep}"):
+                    ensure_private_directory(root)
+                    return True
+        return self.kept is not None and path.startswith(f"{self.kept}{os.sep}")
 
     def ensure_volumes_dir(self) -> Path:
-        folder = (self.kept or self._disk) / VOLUMES_DIR_NAME
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        return folder
+        return self._ensure_on_disk(VOLUMES_DIR_NAME)
+
+    def ensure_logs_dir(self) -> Path:
+        return self._ensure_on_disk(_LOGS_DIR_NAME)
+
+    def list_kept_logs(self) -> list[Path]:
+        assert self.kept is not None
+        return list(self.kept.glob(f"{_LOGS_DIR_NAME}/*.log"))
 
     def remove_pod(self, pod_uid: str) -> None:
+        """Removes all files of a pod but its logs and PersistentVolumes."""
         for root in self.temporary:
             shutil.rmtree(root / pod_uid, ignore_errors=True)
         if self.kept is not None:
-            folder = self.kept / _PODS_DIR_NAME / pod_uid
-            for path in folder.glob("*.log"):
-                self._saved_logs.pop(path.stem, None)
-            shutil.rmtree(folder, ignore_errors=True)
+            shutil.rmtree(self.kept / _PODS_DIR_NAME / pod_uid, ignore_errors=True)
 
     def recover(self, pod_uids: Collection[str]) -> None:
-        """Finds the logs that an earlier process has saved, and removes the files of all other pods."""
+        """Removes what an earlier process has left of all other pods."""
         assert self.kept is not None
         for folder in list(self.kept.glob(f"{_PODS_DIR_NAME}/*")):
-            if folder.name in pod_uids:
-                self._saved_logs |= {path.stem: path for path in folder.glob("*.log")}
-            else:
+            if folder.name not in pod_uids:
                 self.remove_pod(folder.name)
-
-    def save_log(self, pod_uid: str, container_id: str, log: HostProgramContainerLog) -> None:
-        """Keeps an exited container's log for the next process. A failure is only logged."""
-        if self.kept is None:
-            return
-        path = self.kept / _PODS_DIR_NAME / pod_uid / f"{container_id}.log"
-        try:
-            path.write_bytes(log.encode())
-        except FileNotFoundError:  # the pod has been removed
-            return
-        except OSError as error:
-            get_logger(USER).warning("a container's log will not survive a restart", error=str(error))
-        self._saved_logs[container_id] = path
-
-    def load_log(self, container_id: str) -> HostProgramContainerLog | None:
-        try:
-            return HostProgramContainerLog.decode(self._saved_logs[container_id].read_bytes())
-        except (KeyError, OSError, msgspec.DecodeError):
-            return None
-
-    def remove_log(self, container_id: str) -> None:
-        with suppress(KeyError, OSError):
-            self._saved_logs.pop(container_id).unlink()
+            for path in list(folder.glob("*.log")):  # releases up to 0.9.0 kept the logs here
+                try:
+                    path.replace(self.ensure_logs_dir() / f"{folder.name}.{path.stem}.0.log")
+                except OSError as error:  # a cluster must start on a full disk
+                    get_logger(USER).warning("a container's log can't be kept", error=str(error))
 
     def close(self) -> None:
         for root in self.temporary:
             shutil.rmtree(root, ignore_errors=True)
+
+
+def _record_owner(folder: Path) -> None:
+    if not (file := folder / _OWNER_FILE_NAME).exists():
+        file.write_text(unique_process_id())
 
 
 def _remove_abandoned_siblings(own: Path) -> None:

@@ -1,16 +1,16 @@
-"""The in-memory log of a container's program."""
+"""The log of a container's program."""
 
 import asyncio
 import threading
 from collections.abc import Callable
-from typing import Final, Literal, Self
+from typing import Final, Literal
 
-import msgspec
-
+from kube.cri.programs.log_files import MAX_CHUNK_LINES, LogFiles
 from kube.cri.streaming import LogLine
 
 MAX_LOG_BYTES: Final = 10 * 1024 * 1024
-"""The maximum size of a log. The oldest lines are dropped beyond it, as in the kubelet's log rotation."""
+"""The most memory for a log that has no files, or can't write them. The oldest lines are dropped beyond it."""
+BUFFER_BYTES: Final = 64 * 1024
 MAX_LINE: Final = 16 * 1024
 """The maximum length of a log line. Longer lines are split, as in container runtimes."""
 _LINE_OVERHEAD_BYTES: Final = 128
@@ -20,24 +20,40 @@ Stream = Literal["stdout", "stderr"]
 
 
 class HostProgramContainerLog:
-    """Keeps the output of one program. Implements ContainerLog."""
+    """Keeps the output of one program. Implements ContainerLog. With ``files``, memory has only the newest lines."""
 
-    def __init__(self, now: Callable[[], float]) -> None:
+    def __init__(self, now: Callable[[], float], files: LogFiles | None = None) -> None:
+        self.files = files
+        self.readers = 0
+        self.on_error: Callable[[OSError], None] = lambda _: None
         self.on_line: Callable[[bytes], None] = lambda _: None
         self._now = now
         self._lines: list[LogLine] = []
         self._start = 0
+        """The number of the first line in memory."""
         self._size = 0
+        self._bytes_since_flush = 0
+        self._last_read: tuple[int, list[LogLine]] = 0, []
         self._is_complete = False
         self._changed = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
 
     def available_line_range(self) -> range:
-        return range(self._start, self._start + len(self._lines))
+        return range(self._start if self.files is None else self.files.start, self._start + len(self._lines))
 
     def read_line(self, number: int) -> LogLine:
-        return self._lines[number - self._start]
+        if self.files is None or number >= self._start:
+            return self._lines[number - self._start]
+        first, lines = self._last_read
+        if not first <= number < first + len(lines):
+            first, lines = self._last_read = self.files.read_chunk(number)
+        return lines[number - first]
+
+    def close(self) -> None:
+        """Ends one reader's use. The log stays usable."""
+        self.readers -= 1
+        self._last_read = 0, []
 
     async def wait_for_line(self, number: int) -> bool:
         while number >= self._start + len(self._lines):
@@ -54,12 +70,36 @@ class HostProgramContainerLog:
             self._lines.append(LogLine(self._now(), part, stream))
             self.on_line(part)
             self._size += len(part) + _LINE_OVERHEAD_BYTES
-        while self._size > MAX_LOG_BYTES:
-            old = self._lines[: len(self._lines) // 8 + 1]
-            del self._lines[: len(old)]
-            self._start += len(old)
-            self._size -= sum(len(line.text) + _LINE_OVERHEAD_BYTES for line in old)
+            self._bytes_since_flush += len(part) + _LINE_OVERHEAD_BYTES
+            if self._bytes_since_flush >= BUFFER_BYTES:
+                self.flush()
+        self.trim_memory(MAX_LOG_BYTES)
         self._changed.set()
+
+    def flush(self) -> None:
+        """Moves the lines from memory to the files. An empty log gets a file too."""
+        self._bytes_since_flush = 0
+        try:
+            while self.files is not None:
+                lines = self._lines[:MAX_CHUNK_LINES]
+                self.files.append(lines)
+                self._drop_lines(len(lines))
+                if not self._lines:
+                    return
+        except OSError as error:
+            self.on_error(error)
+
+    def trim_memory(self, size: int) -> None:
+        while self._size > size:
+            self._drop_lines(len(self._lines) // 8 + 1)
+            if self.files is not None:  # a log has no gaps, so the older lines go too
+                self.files.remove_oldest()
+                self.files.stop = self._start
+
+    def _drop_lines(self, count: int) -> None:
+        self._size -= _weigh(self._lines[:count])
+        del self._lines[:count]
+        self._start += count
 
     def write_lines(self, text: str, stream: Stream = "stdout") -> None:
         """Appends text as ``print`` would, from any thread. Code that outlives its container can't add to the log."""
@@ -74,19 +114,39 @@ class HostProgramContainerLog:
     def mark_complete(self) -> None:
         """Marks the log as complete after the program has exited."""
         self._is_complete = True
+        self.on_line = lambda _: None
         self._changed.set()
 
-    def encode(self) -> bytes:
-        return msgspec.msgpack.encode([(line.time, line.text, line.stream) for line in self._lines])
+    def add_reader(self) -> None:
+        """The reader must call ``close``. The first one indexes the files of an earlier process."""
+        self.readers += 1
+        if self.files is not None and self._is_complete and not self._start and not self._lines:
+            self.files.load_index()
+            self._start = self.files.stop
 
-    @classmethod
-    def decode(cls, data: bytes) -> Self:
-        """Returns the complete log that ``encode`` has saved. Raises msgspec.DecodeError."""
-        log = cls(float)
-        lines = msgspec.msgpack.decode(data, type=list[tuple[float, bytes, Stream]])
-        log._lines = [LogLine(*each) for each in lines]
-        log.mark_complete()
-        return log
+    def move_to_memory(self) -> None:
+        """Lets the current readers finish, as they could with an open file that was removed. Raises OSError."""
+        if self.files is not None:
+            numbers = self.available_line_range()
+            self._lines = [self.read_line(number) for number in numbers]
+            self._start = numbers.start
+            self._size = _weigh(self._lines)
+            self.files.remove_oldest()
+            self.files = None
+
+    def remove_files(self, notice: str) -> None:
+        """Readers that have not reached the end get the notice, so that the log never looks complete."""
+        if self.files is None:
+            return
+        self.files.remove_oldest()
+        self.files = None
+        self._start -= 1
+        self._lines.insert(0, LogLine(self._now(), f"[{notice}]\n".encode(), "stderr"))
+        self._size += _weigh(self._lines[:1])
+
+
+def _weigh(lines: list[LogLine]) -> int:
+    return sum(len(line.text) + _LINE_OVERHEAD_BYTES for line in lines)
 
 
 async def copy_to_log(stream: asyncio.StreamReader, log: HostProgramContainerLog, name: Stream) -> None:

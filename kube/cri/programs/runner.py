@@ -2,29 +2,32 @@
 
 import asyncio
 import sys
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
-from kube.base.clock import Clock
+from kube.base.clock import Clock, LoopClock, get_underlying_clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
-from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
+from kube.cri.interface import RESTART_POLICY, ContainerConfig, PodSandboxConfig, RuntimeServiceError
+from kube.cri.programs.capacity import RequestTotal
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.entry_points import build_rule_environment
 from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
+from kube.cri.programs.log_store import LogStore
 from kube.cri.programs.network import Address, PodNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
+from kube.cri.programs.processes.admission import ProcessAdmission
 from kube.cri.programs.processes.api_access import build_launcher_prefix, write_kubeconfig
 from kube.cri.programs.processes.process_spec import resolve_command
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.processes.supervisor import HostProcesses
-from kube.cri.programs.processes.usage import UsageMeter
+from kube.cri.programs.processes.usage import UsageMeter, enforce_memory_limits
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 
@@ -45,10 +48,16 @@ class HostProgramRunner:
         network: PodNetwork | None = None,
         directories: PodDirectories | None = None,
         prints_logs: bool = False,
+        fits_machine: bool = False,
     ) -> None:
         self.output = ProgramOutput(prints_logs=prints_logs)
         self.network = network or PodNetwork()
         self.directories = directories or PodDirectories()
+        self.logs = LogStore(self.directories, clock.now, self.output)
+        self.admission = ProcessAdmission()
+        self.fits_machine = fits_machine
+        self.is_virtual = isinstance(get_underlying_clock(clock), LoopClock)
+        """A run on virtual time must not depend on the machine."""
         self.pods: dict[str, ProgramPod] = {}
         """The pods with a running sandbox, by UID."""
         self.rules = rules
@@ -57,6 +66,8 @@ class HostProgramRunner:
         self._wrap_context = wrap_context
         self._tasks = HostTaskOwner("programs")
         self._cleanups = TaskOwner("cleanup of programs")
+        self._requests = RequestTotal(self.output, fits_machine=fits_machine)
+        self._limit_checks = TaskOwner("memory limits")
         self._meter = UsageMeter(clock)
         self._programs: dict[ContainerProcessOrTask, None] = {}
         self._processes = HostProcesses(self.network, self.directories, self.output)
@@ -71,11 +82,36 @@ class HostProgramRunner:
         self.remove_pod(pod.uid)
         self.pods[pod.uid] = pod
         self.network.add_pod(pod)
+        if pod.spec is not None and not self.is_virtual:
+            self._requests.add(pod.spec)
 
     def remove_pod(self, pod_uid: str) -> None:
         """Takes a pod off the network. Its files stay."""
         if (pod := self.pods.pop(pod_uid, None)) is not None:
             self.network.remove_pod(pod)
+            if pod.spec is not None and not self.is_virtual:
+                self._requests.remove(pod.spec)
+
+    def recover(self, pod_uids: Collection[str]) -> None:
+        """Takes over the files that an earlier process has kept for these pods, and removes all others."""
+        self.directories.recover(pod_uids)
+        self.logs.recover(pod_uids)
+
+    def remove_files(self, pod_uid: str) -> None:
+        self.directories.remove_pod(pod_uid)
+        self.logs.remove_pod(pod_uid)
+
+    async def on_volumes_restored(self, pod_uid: str) -> None:
+        """Raises OSError."""
+        if (pod := self.pods.get(pod_uid)) is not None:
+            for program in pod.programs.values():
+                self._build_api_access_env(pod, program.config)
+
+    def limit_memory(self, program: ContainerProcessOrTask, limit: int) -> None:
+        if self.fits_machine and program.pid:
+            program.memory_limit = limit
+            if limit and all(each.done() for each in self._limit_checks.running()):
+                self._limit_checks.start(enforce_memory_limits(self._programs), name="check")
 
     async def measure_usage(self) -> None:
         await self._meter.refresh(self._programs)
@@ -92,16 +128,23 @@ class HostProgramRunner:
         sandbox: PodSandboxConfig,
         container: ContainerConfig,
         exited: Callable[[int], None],
+        container_id: str = "",
     ) -> ContainerProcessOrTask:
-        """Starts a container's program. ``exited`` is later called with the shell-style exit code. Raises
-        RuntimeServiceError.
+        """Starts a container's program. ``exited`` is later called with the shell-style exit code. With a
+        ``container_id``, the log is kept in ``logs``. Raises RuntimeServiceError.
         """
         if sandbox.uid not in self.pods:
             self.add_pod(ProgramPod(sandbox.uid, sandbox.namespace))
         pod = self.pods[sandbox.uid]
-        program = ContainerProcessOrTask(container, HostProgramContainerLog(self._clock.now), self._tasks)
+        if container_id:
+            log = self.logs.create(pod.uid, container_id, in_memory=self.is_virtual)
+        else:
+            log = HostProgramContainerLog(self._clock.now)
+        program = ContainerProcessOrTask(container, log, self._tasks)
+        program.resources.callback(self.logs.save, container_id)
         with ExitStack() as on_failure:
             on_failure.push(program.resources)
+            on_failure.callback(log.mark_complete)
             try:
                 work = await self._prepare_work(rule, sandbox, pod, program)
             except OSError as error:
@@ -109,6 +152,8 @@ class HostProgramRunner:
             on_failure.pop_all()
         self._follow_output(sandbox, program)
         self._programs[program] = None
+        if program.pid and container.annotations.get(RESTART_POLICY) != "Always":
+            self.admission.add_job(program)
         pod.programs[container.name] = program
         program.task = self._tasks.start(work(), name=f"{sandbox.namespace}/{sandbox.name}/{container.name}")
         program.task.add_done_callback(lambda _: exited(self._clean_up_program(pod, program)))
@@ -124,7 +169,9 @@ class HostProgramRunner:
             return
         program.log.on_line = output.add_line
         program.resources.callback(
-            lambda: output.finish(0 if program.is_stopping else program.exit_code or 0)
+            lambda: output.finish(
+                0 if program.is_stopping and not program.is_oom_killed else program.exit_code or 0
+            )
         )
 
     async def _prepare_work(
@@ -179,7 +226,9 @@ class HostProgramRunner:
             ),
         )
 
-    def _build_api_access_env(self, pod: PodSandboxConfig, container: ContainerConfig) -> dict[str, str]:
+    def _build_api_access_env(
+        self, pod: PodSandboxConfig | ProgramPod, container: ContainerConfig
+    ) -> dict[str, str]:
         if (access := self._access()) is None:
             return {}
         return write_kubeconfig(*access, pod.namespace, container, self.directories.ensure_pod_dir(pod.uid))
@@ -209,6 +258,7 @@ class HostProgramRunner:
         for connection in tuple(program.connections):
             connection.drain_and_close()
         program.resources.close()
+        self.admission.on_exit(program)
         return program.exit_code
 
     def _clean_up_coroutine(
@@ -227,6 +277,8 @@ class HostProgramRunner:
         await self.stop_all()
         await self._tasks.aclose()
         await wait_for_tasks(self._cleanups.running(), STOP_SECONDS)
+        await self._limit_checks.aclose()
+        await self.logs.aclose()
         self.directories.close()
         await self._processes.aclose()
         await self.network.aclose()

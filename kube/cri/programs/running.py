@@ -56,6 +56,9 @@ class ContainerProcessOrTask:
         self.exit_code: int | None = None
         self.is_stopping = False
         self.is_killed = False
+        self.is_oom_killed = False
+        self.memory_limit = 0
+        """The bytes above which the processes are killed, or 0."""
         self.is_interrupted = False
         """Whether the node has stopped the program in order to start it again."""
         self.task: asyncio.Task[None]
@@ -110,15 +113,17 @@ class ContainerProcessOrTask:
         await self._termination.wait()
 
     def terminate(self) -> None:
-        """Sends SIGTERM to the process. A coroutine is cancelled, but only once, so that it can clean up."""
+        """Sends SIGTERM or cancels the coroutine, but only once, so that the program can clean up."""
         if self.exit_code is not None:
             return
         if self._termination is not None:
             self._termination.set()
+        elif self.is_stopping:
+            return
         elif self.pid:
             with suppress(OSError):
                 os.kill(self.pid, signal.SIGTERM)
-        elif not self.is_stopping:
+        else:
             self.task.cancel()
         self.is_stopping = True
 
@@ -175,6 +180,7 @@ class ProgramPod(Struct, eq=False):
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
     """The running programs, by container name."""
+    is_starting_container: bool = False
     is_removed: bool = False
     """A task that outlives its pod must not take ports, because nothing would release them."""
     added_at: float = 0.0

@@ -4,7 +4,7 @@ The pod's annotations control each container (``kube.cri.simulated.behaviour``).
 """
 
 import asyncio
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -51,7 +51,7 @@ from kube.cri.simulated.behaviour import (
 from kube.cri.simulated.files import SimulatedFiles
 from kube.cri.simulated.images import full_image_name
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
-from kube.cri.simulated.processes import SimulatedProcesses
+from kube.cri.simulated.processes import OOM_KILLED, SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
 from kube.cri.streaming import ContainerLog
 
@@ -201,6 +201,22 @@ class SimulatedRuntime:
             self._programs.remove_pod(pod.sandbox.uid)
         pod.sandbox = replace(pod.sandbox, state=SandboxState.NOT_READY, ips=())
         pod.view = None
+        if self._programs is not None and any(each.program is not None for each in pod.containers):
+            await self._programs.logs.wait_until_synced()  # the pod is reported as finished next
+
+    def release_programs(self, pod_uid: str, read_message: Callable[[ContainerStatus], str]) -> None:
+        """Keeps only the statuses of a finished pod's programs, with their termination messages."""
+        pod = self._pods.get(pod_uid)
+        for container in () if pod is None else pod.containers:
+            if container.config is not None:
+                container.status = replace(container.status, message=read_message(container.status))
+                container.config = None
+                container.program = None
+                container.pod.view = None
+
+    def has_program(self, container_id: str) -> bool:
+        container = self._containers.get(container_id)
+        return container is not None and container.config is not None
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
         pod = self._find_pod_by_sandbox(sandbox_id)
@@ -212,7 +228,7 @@ class SimulatedRuntime:
         del self._pods[pod.sandbox.uid]
         self._files.remove_by_prefix(f"{pod.sandbox.uid}/")
         if self._programs is not None:
-            self._programs.directories.remove_pod(pod.sandbox.uid)
+            self._programs.remove_files(pod.sandbox.uid)
 
     def _find_pod_by_sandbox(self, sandbox_id: str) -> SimulatedPod | None:
         """Returns a sandbox's pod, or None if the sandbox was removed or replaced."""
@@ -350,7 +366,7 @@ class SimulatedRuntime:
             return False
         try:
             container.program = await programs.start(
-                rule, pod, config, partial(self._on_program_exit, container)
+                rule, pod, config, partial(self._on_program_exit, container), container.status.id
             )
         except RuntimeServiceError as error:
             container.behaviour = replace(container.behaviour, termination_message=str(error))
@@ -361,21 +377,16 @@ class SimulatedRuntime:
             raise
         if container.program.exit_code is None:
             self._processes.mark_running(container)
+            programs.limit_memory(container.program, container.memory_limit)
         return True
 
     def _on_program_exit(self, container: SimulatedContainer, code: int) -> None:
-        assert self._programs is not None
-        assert container.program is not None
-        self._programs.directories.save_log(
-            container.pod.sandbox.uid, container.status.id, container.program.log
-        )
-        self._processes.exit_and_notify(container, code)
+        is_oom_killed = container.program is not None and container.program.is_oom_killed
+        self._processes.exit_and_notify(container, code, OOM_KILLED if is_oom_killed else "")
 
     def find_program_log(self, container_id: str) -> ContainerLog | None:
         """Returns the log of a container's program, which may have run before a restart."""
-        if (container := self._containers.get(container_id)) is not None:
-            return None if container.program is None else container.program.log
-        return None if self._programs is None else self._programs.directories.load_log(container_id)
+        return None if self._programs is None else self._programs.logs.open(container_id)
 
     def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> Awaitable[None]:
         """Waits for ``seconds`` or until the container exits."""
@@ -401,8 +412,8 @@ class SimulatedRuntime:
             self._processes.mark_exited(container)
             container.pod.containers.remove(container)
             container.pod.view = None
-        if self._programs is not None:
-            self._programs.directories.remove_log(container_id)
+            if self._programs is not None:
+                self._programs.logs.remove(container.pod.sandbox.uid, container_id)
 
     async def pod_status(self, pod_uid: str) -> PodStatus:
         pod = self._pods.get(pod_uid)
@@ -433,7 +444,9 @@ class SimulatedRuntime:
         container = self.get_container(container_id)
         if container.memory_limit != resources.memory_limit_in_bytes:
             container.memory_limit = resources.memory_limit_in_bytes
-            if container.status.state is ContainerState.RUNNING and container.program is None:
+            if self._programs is not None and container.program is not None:
+                self._programs.limit_memory(container.program, container.memory_limit)
+            elif container.status.state is ContainerState.RUNNING:
                 self._processes.schedule_exit(container)
 
     async def reopen_container_log(self, container_id: str) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
+from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.streaming import ContainerLog, Terminal
@@ -61,6 +62,8 @@ class SimulatedStreams:
                 raise RuntimeServiceError(
                     "a host image on a simulated node has no terminal: leave out -t, or use --runtime process"
                 )
+            if are_file_descriptors_scarce():
+                raise RuntimeServiceError(describe_shortage())
             read = terminal.read if terminal.has_stdin else None
             return await container.program.execute(
                 _adapt_kubectl_cp(command),

@@ -123,6 +123,13 @@ class RuntimeHelper:
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await self._images.pull_image(spec)
 
+    def begin_container_start(self, pod: Pod, container: Container) -> str:
+        """Returns why the host has no room for the container. After "", call ``end_container_start``."""
+        return ""
+
+    def end_container_start(self, pod: Pod) -> None:
+        """Called whether or not the start has succeeded."""
+
     async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:

@@ -33,6 +33,7 @@ RETRY_SECONDS: Final = 10.0
 """The delay before a failed runtime operation is retried (upstream's backOffPeriod)."""
 CREATE_CONTAINER_CONFIG_ERROR: Final = "CreateContainerConfigError"
 MISSING_PROGRAM: Final = "MissingProgram"
+WAITING_FOR_HOST: Final = "WaitingForHost"
 
 
 class ContainerStarter:
@@ -98,6 +99,35 @@ class ContainerStarter:
         image = await self._ensure_images(pod, container, reference, background)
         if image is None:
             return False
+        if shortage := self._node.helper.begin_container_start(pod, container):
+            self._wait_for_host(container, reference, shortage)
+            return False
+        try:
+            return await self._create_and_start(
+                pod, start, status, sandbox_id, background, image=image, reference=reference
+            )
+        finally:
+            self._node.helper.end_container_start(pod)
+
+    def _wait_for_host(self, container: Container, reference: ObjectReference, shortage: str) -> None:
+        """There is no back-off, because the pod is synced as soon as another process exits."""
+        if self.waiting.get(container.name) != (WAITING_FOR_HOST, shortage):
+            self.waiting[container.name] = WAITING_FOR_HOST, shortage
+            self._node.record_warning(reference, WAITING_FOR_HOST, shortage)
+        self._schedule_retry(self._node.steady.now() + RETRY_SECONDS)
+
+    async def _create_and_start(
+        self,
+        pod: Pod,
+        start: StartContainerAction,
+        status: PodStatus,
+        sandbox_id: str,
+        background: BackgroundRunner,
+        *,
+        image: str,
+        reference: ObjectReference,
+    ) -> bool:
+        container = start.container
         if start.after is not None:
             self._get_restart_backoff(pod).next(
                 _backoff_key(container), self._get_exit_time(start.after), self._node.steady.now()

@@ -9,12 +9,14 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from msgspec.structs import replace
 
 from kube.api.helpers.volume_files import FILES_MISSING
 from kube.api.types.core_v1 import Container, Pod
+from kube.base.clock import LoopClock, get_underlying_clock
+from kube.base.concurrency.checkpoints import checkpoint
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, PodStatus
 from kube.kubelet import events
 from kube.kubelet.container import all_containers
@@ -22,12 +24,13 @@ from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.containers.environment import expand_variables_in_all, make_environment_variables
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.containers.prober import ProbeState
-from kube.kubelet.host import BackgroundRunner
+from kube.kubelet.host import BackgroundRunner, PodWorkerHost
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
 
 V = TypeVar("V", bound=VolumeManager)
+VOLUME_CHECK_SECONDS: Final = 10.0
 
 
 class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
@@ -35,6 +38,28 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
         super().__init__(node.runtime, node.images, node.script, node.clock)
         self._node = node
         self._volumes = volumes
+        self._host: PodWorkerHost
+        self._checking: asyncio.Task[None] | None = None
+
+    def start(self, host: PodWorkerHost) -> None:
+        self._host = host
+
+    def _ensure_volumes_are_checked(self) -> None:
+        is_checking = self._checking is not None and not self._checking.done()
+        is_virtual = isinstance(get_underlying_clock(self._clock), LoopClock)
+        if not (is_checking or is_virtual or self._host.is_stopping):
+            self._checking = self._host.start(self._check_volumes(), "check volumes")
+
+    async def _check_volumes(self) -> None:
+        """Nothing reports a removed file, and timers stand still while the machine sleeps. Upstream notices both
+        by syncing every pod each minute.
+        """
+        while self._volumes.list_pods():
+            await self._clock.sleep(VOLUME_CHECK_SECONDS)
+            for uid in self._volumes.list_pods():
+                if self._volumes.needs_refresh(uid):
+                    self._host.request_sync(uid)
+                await checkpoint()
 
     def supports_downward_api_volumes(self) -> bool:
         return True
@@ -43,6 +68,9 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
         return self._volumes.has_pod(uid)
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:  # noqa: ARG002  # a subclass needs it
+        if not self._volumes.has_pod(pod.metadata.uid):
+            return None
+        self._ensure_volumes_are_checked()
         warn = partial(self._node.record_warning, events.pod_reference(pod), events.FAILED_MOUNT_VOLUME)
         return await self._volumes.refresh_projected_volumes(pod, self._node.objects, warn, changed=changed)
 

@@ -1,6 +1,7 @@
 """The runtime helper for simulated nodes on which some containers run a real program on the host."""
 
 from collections.abc import Callable, Collection, Coroutine, Sequence
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -8,8 +9,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, Service
+from kube.base.process.descriptors import describe_shortage
 from kube.client.typed import TypedClient
 from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
+from kube.cri.linux import LinuxContainerConfig
 from kube.cri.programs.entry_points import check_references
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.network import find_target_ports
@@ -18,8 +21,9 @@ from kube.cri.programs.running import ProgramPod
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet import events
-from kube.kubelet.container import all_containers
+from kube.kubelet.container import VolumeError, all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
+from kube.kubelet.containers.linux_resources import build_linux_container_resources
 from kube.kubelet.containers.network import kernel_hostname
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
@@ -32,6 +36,7 @@ from kube.kubelet.volumes.host_programs import HostProgramVolumeManager
 
 MAX_SERVICE_LINKS: Final = 50
 """Coroutines in a namespace with more Services get no variables for them, because each needs a listener."""
+_VOLUMES_RESTORED: Final = "VolumesRestored"
 
 
 class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeManager]):
@@ -69,14 +74,51 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         record = self._node.record_warning if is_warning else self._node.record_event
         record(events.pod_reference(pod, events.container_field_path(pod.spec, container)), reason, message)
 
+    async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:
+        try:
+            await self._restore_volumes(pod)
+        except (VolumeError, OSError, ValueError) as error:
+            self._node.record_warning(events.pod_reference(pod), events.FAILED_MOUNT_VOLUME, str(error))
+        return await super().refresh_volumes(pod, status, changed=changed)
+
+    async def _restore_volumes(self, pod: Pod) -> None:
+        uid = pod.metadata.uid
+        if names := await self._volumes.restore_volumes(uid, self._node.objects):
+            await self._programs.on_volumes_restored(uid)
+            message = (
+                f"The files of {', '.join(names)} were removed from the host, so these volumes were set up again. "
+                "Anything that the pod had written there is lost."
+            )
+            self._node.record_warning(events.pod_reference(pod), _VOLUMES_RESTORED, message)
+
+    def on_pod_terminated(self, pod: Pod) -> None:
+        """Only the logs stay, as after upstream's ``SyncTerminatedPod``."""
+        uid = pod.metadata.uid
+        self._simulated.release_programs(uid, partial(self._read_termination_message, pod))
+        self._volumes.forget_pod(uid)
+        self._unsupported.forget_pod(uid)
+        self._programs.admission.forget_pod(uid)
+        self._programs.directories.remove_pod(uid)
+
     async def remove(self, pod: Pod) -> None:
         await super().remove(pod)
-        self._unsupported.forget_pod(pod.metadata.uid)
-        self._programs.directories.remove_pod(
-            pod.metadata.uid
-        )  # after a restart, it has files but no sandbox
+        self._programs.logs.remove_pod(pod.metadata.uid)  # after a restart, it has logs but no sandbox
 
     # Containers
+
+    def begin_container_start(self, pod: Pod, container: Container) -> str:
+        rule = self._programs.find_image_rule(container.image)
+        if rule is None or not rule.is_process or self._programs.is_virtual:
+            return ""
+        uid = pod.metadata.uid
+        if self._programs.admission.admit(uid, partial(self._host.request_sync, uid)):
+            return ""
+        return f"The container waits until others exit, because of {describe_shortage()}"
+
+    def end_container_start(self, pod: Pod) -> None:
+        self._programs.admission.finish_start(pod.metadata.uid)
+        if (program_pod := self._programs.pods.get(pod.metadata.uid)) is not None:
+            program_pod.is_starting_container = False
 
     async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
@@ -87,6 +129,12 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
             return config
         facts = self._downward_api_inputs(pod, status)
         program_pod = self._ensure_program_pod(pod, facts.pod_ips)
+        program_pod.is_starting_container = True
+        await self._restore_volumes(pod)
+        if self._programs.fits_machine:
+            config = replace(
+                config, linux=LinuxContainerConfig(build_linux_container_resources(pod, container, 0))
+            )
         if rule.address:
             program_pod.target = rule.target
         if rule.is_process:
@@ -178,10 +226,8 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
     def add_kubelet_fields_to_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         containers = list(status.containers)
         for index, each in enumerate(containers):
-            if each.state is ContainerState.EXITED and each.id.startswith(PROGRAM_ID_PREFIX):
-                containers[index] = replace(
-                    each, message=self._read_termination_message(pod, each) or each.message
-                )
+            if each.state is ContainerState.EXITED and self._simulated.has_program(each.id):
+                containers[index] = replace(each, message=self._read_termination_message(pod, each))
             elif each.id in hooked:
                 containers[index] = replace(each, state=ContainerState.CREATED)
         return replace(status, containers=tuple(containers))
@@ -192,12 +238,13 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         )
         path = self._termination_message_path(pod, status.name, status.attempt)
         message = read_termination_message(path, policy, status)
-        log = self._simulated.find_program_log(status.id)
-        if message or policy != "FallbackToLogsOnError" or not status.exit_code or log is None:
-            return message
-        return format_log_tail(
-            log.read_line(number).text for number in log.available_line_range()[-MAX_LOG_LINES:]
-        )
+        uses_log = not message and policy == "FallbackToLogsOnError" and status.exit_code
+        log = self._programs.logs.open(status.id) if uses_log else None
+        if log is None:
+            return message or status.message
+        with closing(log):
+            lines = log.available_line_range()[-MAX_LOG_LINES:]
+            return format_log_tail(log.read_line(number).text for number in lines) or status.message
 
     def _termination_message_path(self, pod: Pod, container: str, attempt: int) -> Path:
         return self._programs.directories.ensure_pod_dir(pod.metadata.uid) / f"{container}.{attempt}.message"

@@ -65,6 +65,7 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         self._metrics = operations.lifecycle
 
     def start(self, host: PodWorkerHost) -> None:
+        super().start(host)
         collection = ImageGCManager(self._node, host)
         collection.start()
         LogRotator(self._node, host).start()
@@ -113,6 +114,7 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         return check_at if check_at < (due or inf) else due
 
     def on_pod_terminated(self, pod: Pod) -> None:
+        self._volumes.stop_refreshing(pod.metadata.uid)
         self._volumes.remove_secrets_from_disk(pod)
 
     async def remove(self, pod: Pod) -> None:

@@ -13,7 +13,7 @@ from kube.cri.host.paths import explain_missing_host_path
 from kube.cri.interface import Mount, RuntimeServiceError
 from kube.cri.programs.directories import PodDirectories
 from kube.kubelet.containers.downward import PodRuntimeInfo
-from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
 from kube.kubelet.volumes.files import mount_path
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, VolumeManager
 from kube.kubelet.volumes.missing_files import open_volume_directory
@@ -36,9 +36,41 @@ class HostProgramVolumeManager(VolumeManager):
         super().__init__(
             directories.ensure_pod_dir, InMemoryVolumeStorage(directories.pod_tmpfs_dir), client, reader
         )
+        self._directories = directories
         self._open_volumes = open_volumes
         self.substituted: dict[str, set[str]] = {}
         """For each pod's UID, the names of its PersistentVolumes whose own storage is not used."""
+
+    def needs_refresh(self, uid: str) -> bool:
+        return super().needs_refresh(uid) or bool(self._find_damaged_volumes(uid))
+
+    def _find_damaged_volumes(self, uid: str) -> set[str]:
+        mounted = self._pods.get(uid)
+        if mounted is None:
+            return set()
+        damaged = {name for name, _, path in mounted.sub_paths.values() if not os.path.lexists(path)}
+        for name, source in mounted.sources.items():
+            paths = (f"{source.path}/{each}" for each in mounted.file_names.get(name) or ("",))
+            if not all(map(os.path.exists, paths)) or not self._directories.is_intact(str(source.path)):
+                damaged.add(name)
+        return damaged
+
+    async def restore_volumes(self, uid: str, objects: PodDependencyWatcher) -> list[str]:
+        """Sets up the volumes again whose files were removed, and returns their names. Raises VolumeError,
+        OSError or ValueError.
+        """
+        names = sorted(self._find_damaged_volumes(uid))
+        for name in names:
+            mounted = self._pods[uid]
+            lost = mounted.sources.pop(name)
+            try:
+                await self._ensure_volume(name, mounted.facts, objects)
+            finally:
+                source = mounted.sources.setdefault(name, lost)  # after a failure, the next check tries again
+            for place, (volume, part, path) in mounted.sub_paths.items():
+                if volume == name and not os.path.lexists(path):  # noqa: ASYNC240  # one short system call
+                    mounted.sub_paths[place] = name, part, await self._prepare_sub_path(source, part, place)
+        return names
 
     async def _set_up_non_projected_volume(
         self, volume: Volume, facts: PodRuntimeInfo, folder: Path
@@ -66,7 +98,9 @@ class HostProgramVolumeManager(VolumeManager):
                 raise ValueError(explain_missing_host_path(source.path, error)) from None
             if not path.exists():
                 raise ValueError(f"the hostPath {path} does not exist on this machine: create it")
-            yield Mount(mount_path(mount), str(_ensure_sub_path(path, mount.sub_path)))
+            yield Mount(
+                mount_path(mount), str(_ensure_sub_path(path, mount.sub_path)), readonly=mount.read_only
+            )
 
     async def _set_up_claim(self, pod: Pod, claim_name: str, *, is_ephemeral: bool) -> MountSource:
         claim = await self._client.get(PersistentVolumeClaim, claim_name, namespace=pod.metadata.namespace)
@@ -80,9 +114,9 @@ class HostProgramVolumeManager(VolumeManager):
             raise ValueError(f"PVC {pod.metadata.namespace}/{claim_name} is not bound")
         if not provisioned_directory_name(volume):
             self.substituted.setdefault(pod.metadata.uid, set()).add(volume.metadata.name)
-        path, warning = await open_volume_directory(
-            self._client, self._open_volumes(), claim, volume, pod.metadata.name
-        )
+        volumes = self._open_volumes()
+        volumes.folder = self._directories.ensure_volumes_dir()  # a temporary one may have been replaced
+        path, warning = await open_volume_directory(self._client, volumes, claim, volume, pod.metadata.name)
         return MountSource(path, warning=warning)
 
     async def _prepare_sub_path(self, source: MountSource, part: str, place: Path) -> Path:

@@ -59,6 +59,10 @@ class _PodVolumes:
         self.warnings: list[str] = []
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
+        self.file_names: dict[str, tuple[str, ...]] = {}
+        """The files that were last written to each projected volume."""
+        self.sub_paths: dict[Path, tuple[str, str, Path]] = {}
+        """The volume's name, the subPath and its host path, by the ``place`` of ``_prepare_sub_path``."""
         self.on_disk: set[str] = set()
         """The Secret and token volumes that an older kube-actors release wrote to disk instead of memory.
         They stay on disk, because running containers still mount them.
@@ -196,6 +200,7 @@ class VolumeManager(ABC):
         if part:
             own = self._pod_directory(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
             host = await self._prepare_sub_path(source, part, own)
+            self._pods[facts.pod.metadata.uid].sub_paths[own] = wanted.name, part, host
         return Mount(
             path,
             str(host),
@@ -227,6 +232,17 @@ class VolumeManager(ABC):
                     warn(references.mount_failed_message(volume.name, [str(error)]))
         due = min(mounted.renew_at.values(), default=inf)
         return due if due < inf else None
+
+    def needs_refresh(self, uid: str) -> bool:
+        mounted = self._pods.get(uid)
+        return mounted is not None and self._reader.clock.now() >= min(mounted.renew_at.values(), default=inf)
+
+    def stop_refreshing(self, uid: str) -> None:
+        if uid in self._pods:
+            self._pods[uid].renew_at.clear()
+
+    def list_pods(self) -> list[str]:
+        return list(self._pods)
 
     def has_pod(self, uid: str) -> bool:
         return uid in self._pods
@@ -293,6 +309,7 @@ class VolumeManager(ABC):
         atomic_writer.write_files(
             folder, files, now, lambda target: set_volume_ownership(target, group, read_only=True)
         )
+        mounted.file_names[volume.name] = tuple(files)
         mounted.renew_at[volume.name] = now + (expires - now) * TOKEN_RENEWAL_FRACTION
 
 

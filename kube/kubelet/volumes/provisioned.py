@@ -4,11 +4,15 @@ The data is in the cluster's directory. A PersistentVolume's hostPath only mimic
 """
 
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from hashlib import sha256
 from pathlib import Path, PurePosixPath
 
 from kube.api.helpers.volumes import LOCAL_PATH, PROVISIONED_BY, RELEASED
 from kube.api.types.core_v1 import PersistentVolume
+from kube.base.concurrency.offload import run_in_thread
+from kube.base.durable_files import sync_to_disk
+from kube.base.private_files import ensure_private_directory
 
 
 class ProvisionedVolumes:
@@ -52,11 +56,12 @@ class ProvisionedVolumes:
         can't reach it. Raises OSError.
         """
         # Don't use the volume's hostPath, because all nodes share the host's file system.
-        path = self.folder / name
+        path = ensure_private_directory(self.folder) / name
         if not path.exists():
-            self.folder.mkdir(mode=0o700, exist_ok=True)
             path.mkdir()
             path.chmod(0o777)  # make it world-writable, regardless of the umask
+        if self.is_lasting:  # the records that follow must not reach the disk before the directory
+            await run_in_thread(partial(sync_to_disk, path, self.folder, self.folder.parent))
         if self._record_use is not None:
             await self._record_use(name)
         return path

@@ -1,6 +1,7 @@
 """Forwards TCP connections."""
 
 import asyncio
+import errno
 import os
 import socket
 import struct
@@ -12,6 +13,7 @@ from math import inf
 from typing import Any, Final, cast
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.reserve_guard import must_reject
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 from kube.proxy.userspace.delay_line import MAX_HELD_BYTES, RETRY_SECONDS, DelayLine, GetDelay
@@ -206,6 +208,9 @@ class ForwardedConnection:
         opened = await network.open_socket(
             socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET, socket.SOCK_STREAM
         )
+        if must_reject(opened):
+            opened.close()
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         try:
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             async with asyncio.timeout(CONNECT_SECONDS):
@@ -262,7 +267,7 @@ class ForwardedConnection:
 
 class TcpAcceptor:
     """Passes each connection to ``forward``, and resets it if it is still open afterwards. ``close`` closes
-    only the listener.
+    only the listener. Give it a ``GuardedListener``.
     """
 
     def __init__(
@@ -311,7 +316,7 @@ class TcpAcceptor:
     def _accept(self, client: _Side) -> None:
         # There is no address if the client has reset the connection already, as port scanners do.
         address = client.transport.get_extra_info("peername")
-        if self._tasks.closed or address is None:
+        if self._tasks.closed or address is None or must_reject(client.transport.get_extra_info("socket")):
             client.reset()
             return
         with suppress(OSError):

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.descriptors import require_free_descriptor
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 from kube.proxy.userspace.tcp import EndpointChooser
@@ -118,6 +119,7 @@ class UdpListener(asyncio.DatagramProtocol):
         family = socket.AF_INET6 if ":" in flow.endpoint[0] else socket.AF_INET
         made = None
         try:
+            require_free_descriptor()
             made = await self._network.open_socket(family, socket.SOCK_DGRAM)
             made.connect(flow.endpoint)
             await asyncio.get_running_loop().create_datagram_endpoint(lambda: flow, sock=made)

@@ -10,6 +10,7 @@ from typing import Final
 from aiohttp import web
 
 from kube.apimachinery.config_files import ConfigurationError
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.errors import ListenError
 from kube.base.logging import USER, get_logger
 from kube.sdk.webhooks.reviews import Reviewer
@@ -78,9 +79,10 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
     await runner.setup()
     assert runner.server is not None
     host, port = address
+    acceptor = ConnectionAcceptor(runner.server, certificate.context)
     try:
         try:
-            await web.TCPSite(runner, host or None, port, ssl_context=certificate.context).start()
+            await acceptor.listen(host or None, port)
         except (OSError, OverflowError) as error:
             raise ListenError(host, port, f"{error}; pass another webhook_listen") from None
         yield
@@ -88,5 +90,6 @@ async def serve_over_tls(reviewer: Reviewer, address: tuple[str, int], cert_dir:
         is_stopping = True
         if runner.server.connections:
             await asyncio.sleep(_DRAIN_SECONDS)
+        await acceptor.aclose()
         await runner.cleanup()
         await reviewer.aclose()

@@ -5,17 +5,22 @@ import random
 import socket
 from collections.abc import Callable, Coroutine
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kube.actors.network.service_listeners.view import HOST_PROGRAM, ClusterView, Peer
 from kube.actors.network.service_routes import get_service_key
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.descriptors import require_free_descriptor
+from kube.base.reserve_guard import GuardedListener
 from kube.cri.programs.network import Address
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES
 from kube.proxy.userspace.balancer import EndpointBalancer
 from kube.proxy.userspace.tcp import BACKLOG, ForwardedConnection, TcpAcceptor
+
+MAX_ORPHANS: Final = 32
+"""How many listeners of deleted Services stay open for pods that have looked them up, in case they return."""
 
 Forward = Callable[["Listener", ForwardedConnection], Coroutine[Any, Any, None]]
 
@@ -39,7 +44,8 @@ class Listener:
     def __init__(
         self, key: ListenerKey, address: Address, forward: Forward, rng: random.Random, tasks: TaskOwner
     ) -> None:
-        self._socket = socket.create_server(address, backlog=BACKLOG)
+        require_free_descriptor()
+        self._socket = GuardedListener(socket.create_server(address, backlog=BACKLOG))
         self.key = key
         self.address: Address = self._socket.getsockname()
         self.balancer = EndpointBalancer(rng)
@@ -48,6 +54,8 @@ class Listener:
         self.last_error = ""
         self.is_used = False
         """Whether a lookup or a connection has waited for its endpoints."""
+        self.is_pinned = False
+        """Whether a pod got the address at its start, and so can't look it up again."""
         self._acceptor = TcpAcceptor(partial(forward, self), tasks)
         self._starting = tasks.start(self._acceptor.start_accepting(self._socket), name="listen")
 
@@ -59,7 +67,7 @@ class Listener:
 
 
 class Listeners:
-    """A pod's listener stays open as long as the pod, and one of the host program as long as its Service."""
+    """A pod's listener closes with the pod at the latest, and one of the host program with its Service."""
 
     def __init__(self, view: ClusterView, forward: Forward, rng: random.Random, tasks: TaskOwner) -> None:
         self.by_key: dict[ListenerKey, Listener] = {}
@@ -75,7 +83,9 @@ class Listeners:
             raise RuntimeError("the cluster is not running")
         if pod is not None and pod.is_removed:
             raise OSError(errno.ENETDOWN, "the pod has been removed")
-        return self.add_clients({HOST_PROGRAM if pod is None else Peer.from_program(pod)}, key, address)
+        listener = self.add_clients({HOST_PROGRAM if pod is None else Peer.from_program(pod)}, key, address)
+        listener.is_pinned |= pod is not None and pod.is_starting_container
+        return listener
 
     def add_clients(self, clients: set[Peer], key: ListenerKey, address: Address) -> Listener:
         """Opens the listener if necessary. Raises OSError."""
@@ -101,9 +111,15 @@ class Listeners:
 
     def close_orphans(self) -> None:
         """Closes the listeners for Services and pods that are gone, unless a pod may have kept the address."""
-        for key in tuple(self.by_key):
-            if (key.owner == HOST_PROGRAM.uid or key.ends_with_server) and not self._exists(key.name):
-                self.close(key)
+        orphans = []
+        for key, listener in tuple(self.by_key.items()):
+            if key.owner == HOST_PROGRAM.uid or key.ends_with_server:
+                if not self._exists(key.name):
+                    self.close(key)
+            elif key.owner and listener.is_used and not listener.is_pinned and not self._exists(key.name):
+                orphans.append(key)
+        for key in orphans[:-MAX_ORPHANS]:
+            self.close(key)
 
     def _exists(self, name: str) -> bool:
         routes = self._view.routes

@@ -55,6 +55,7 @@ def find_members(marks: Collection[int]) -> dict[int, set[int]]:
 
 def kill_members(mark: int) -> None:
     """Repeats the search, because a member may have forked since it was found."""
+    assert mark, "0 would match all processes without a mark"
     killed: set[int] = set()
     while os.name != "nt" and (found := (find_members([mark])[mark] | _find_by_file(mark)) - killed):
         kill_all(found)

@@ -1,0 +1,50 @@
+"""Lets a container's process start only if the host keeps its reserve of file descriptors."""
+
+from collections.abc import Callable
+from typing import Final
+
+from kube.base.process.descriptors import count_free_descriptors
+
+_PER_START: Final = 12
+"""A start briefly needs both ends of its pipes, and may open listeners for Services."""
+_PER_JOB: Final = 4
+"""What stays free for the connections of each process that runs to completion. Otherwise, a burst of Jobs would
+take all descriptors, and then fail to reach the API or a Service.
+"""
+
+
+class ProcessAdmission:
+    """Pods are identified by their UID. Each starts one container at a time."""
+
+    def __init__(self) -> None:
+        self._starting: set[str] = set()
+        self._jobs: set[object] = set()
+        self._waiting: dict[str, Callable[[], None]] = {}
+
+    def admit(self, pod_uid: str, retry: Callable[[], None]) -> bool:
+        """After True, call ``finish_start``. After False, ``retry`` is called when there may be room."""
+        if count_free_descriptors() < _PER_START * (len(self._starting) + 1) + _PER_JOB * len(self._jobs):
+            self._waiting[pod_uid] = retry
+            return False
+        self._waiting.pop(pod_uid, None)
+        self._starting.add(pod_uid)
+        return True
+
+    def finish_start(self, pod_uid: str) -> None:
+        if pod_uid in self._starting:
+            self._starting.remove(pod_uid)
+            self._wake_next()
+
+    def add_job(self, process: object) -> None:
+        self._jobs.add(process)
+
+    def on_exit(self, process: object) -> None:
+        self._jobs.discard(process)
+        self._wake_next()
+
+    def forget_pod(self, pod_uid: str) -> None:
+        self._waiting.pop(pod_uid, None)
+
+    def _wake_next(self) -> None:
+        if self._waiting:
+            self._waiting.pop(next(iter(self._waiting)))()
