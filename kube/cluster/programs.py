@@ -18,7 +18,7 @@ from kube.base.logging import USER, get_logger
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.pod_backend import PodBackend
-from kube.cluster.volume_files import record_volume_use
+from kube.cluster.volume_files import forget_volume_use, record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.network import Address, PodNetwork, check_address
@@ -92,6 +92,7 @@ class ClusterPrograms:
             self._volumes = open_provisioned_volumes(
                 self.runner.directories,
                 partial(record_volume_use, self._store) if self._config.has_lasting_store else None,
+                partial(forget_volume_use, self._store) if self._config.has_lasting_store else None,
             )
             reclaimer = partial(
                 VolumeReclaimer, self._api.reader.transport, self._volumes, reports_orphans=False

@@ -30,6 +30,11 @@ async def record_volume_use(store: Store, directory_name: str) -> None:
         await store.put(_USED_PREFIX + directory_name.encode(), b"")
 
 
+async def forget_volume_use(store: Store, directory_name: str) -> None:
+    with suppress(StoreError):  # the next start removes the record
+        await store.delete_range(_USED_PREFIX + directory_name.encode())
+
+
 async def check_volume_files(
     config: ClusterConfig,
     store: Store,

@@ -33,6 +33,7 @@ class StoredNodes:
     def __init__(self, store: Store, registration: Registration) -> None:
         self._store = store
         self._registration = registration
+        self._additions_until_pruning = 0
 
     async def record_added(self, config: KubeletConfig) -> None:
         # Amounts may be numbers, but are decoded as strings.
@@ -42,6 +43,20 @@ class StoredNodes:
             self._registration.identity, replace(config, capacity=capacity, reserved=reserved)
         )
         await self._store.put(_ADDED_PREFIX + config.node_name.encode(), serializer.encode(record))
+        self._additions_until_pruning -= 1
+        if self._additions_until_pruning < 0:
+            await self._forget_deleted_nodes()
+
+    async def _forget_deleted_nodes(self) -> None:
+        """With many nodes this runs seldom, so that the cost for each addition stays constant."""
+        store, kept = self._store, 0
+        for prefix in (_ADDED_PREFIX, _EVICTED_PREFIX):
+            for found in (await store.range(prefix, prefix_end(prefix))).kvs:
+                if (await store.range(NODE_KEY_PREFIX + found.key.removeprefix(prefix))).kvs:
+                    kept += 1
+                else:
+                    await store.optimistic_delete(found.key, found.mod_revision)
+        self._additions_until_pruning = kept // 2
 
     async def load_added(self) -> list[KubeletConfig]:
         """Returns the nodes that earlier runs of this control plane added. Forgets those that are now configured,

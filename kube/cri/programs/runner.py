@@ -104,8 +104,11 @@ class HostProgramRunner:
     async def on_volumes_restored(self, pod_uid: str) -> None:
         """Raises OSError."""
         if (pod := self.pods.get(pod_uid)) is not None:
-            for program in pod.programs.values():
-                self._build_api_access_env(pod, program.config)
+            for name, program in tuple(pod.programs.items()):
+                if program.remount is not None and not await program.remount() and program.is_alive:
+                    message = "The container can't see its restored volumes at their paths: restart the pod."
+                    pod.record_event(name, "FailedMount", message, True)
+                self._build_api_access_env(pod, program.config)  # its file may be gone too
 
     def limit_memory(self, program: ContainerProcessOrTask, limit: int) -> None:
         if self.fits_machine and program.pid:

@@ -76,6 +76,8 @@ class ContainerProcessOrTask:
         """The ports that a host image keeps on the host, which were free at its start."""
         self.execute: Callable[[Sequence[str], ReadInput | None, WriteOutput], Awaitable[int]] | None = None
         """Runs a further command in a host image, and returns its exit code. Raises RuntimeServiceError."""
+        self.remount: Callable[[], Awaitable[bool]] | None = None
+        """Shows restored volumes in the process's mount namespace. Returns whether that has worked."""
         self.resources = ExitStack()
         """What is released when the program exits."""
         self._termination: asyncio.Event | None = None

@@ -167,7 +167,9 @@ def _ensure_sub_path(volume: Path, part: str) -> Path:
 
 
 def open_provisioned_volumes(
-    directories: PodDirectories, record_use: Callable[[str], Awaitable[None]] | None = None
+    directories: PodDirectories,
+    record_use: Callable[[str], Awaitable[None]] | None = None,
+    forget_use: Callable[[str], Awaitable[None]] | None = None,
 ) -> ProvisionedVolumes:
     folder = directories.ensure_volumes_dir()
     return ProvisionedVolumes(
@@ -175,6 +177,7 @@ def open_provisioned_volumes(
         _remove_directory,
         former=folder,
         record_use=record_use,
+        forget_use=forget_use,
         is_lasting=directories.kept is not None,
     )
 

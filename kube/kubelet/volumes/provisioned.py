@@ -22,6 +22,7 @@ class ProvisionedVolumes:
     - ``remove``: a function that deletes directories regardless of who owns their files. It raises
       RuntimeServiceError.
     - ``record_use``: a function that gets the name of each directory that a program mounts.
+    - ``forget_use``: a function that gets that name when its PersistentVolume is deleted.
     - ``is_lasting``: whether ``folder`` is in a data directory.
     """
 
@@ -33,12 +34,14 @@ class ProvisionedVolumes:
         record_use: Callable[[str], Awaitable[None]] | None = None,
         *,
         is_lasting: bool = False,
+        forget_use: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self.is_lasting = is_lasting
         self.folder = folder
         self._remove = remove
         self._former = former
         self._record_use = record_use
+        self._forget_use = forget_use
 
     def find_legacy_directory(self, name: str) -> Path | None:
         """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
@@ -74,6 +77,8 @@ class ProvisionedVolumes:
         is_provisioned = name and PROVISIONED_BY in deleted.metadata.annotations
         if is_provisioned and policy == "Delete" and deleted.status.phase == RELEASED:
             await self._remove(self.find_legacy_directory(name) or self.folder / name)
+        if self._forget_use is not None:
+            await self._forget_use(program_directory_name(deleted))
 
     def list_orphaned_directories(self, names: Collection[str]) -> list[str]:
         return sorted(each.name for each in self.folder.glob("pvc-*") if each.name not in names)
