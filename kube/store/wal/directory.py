@@ -15,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 
+from kube.base.chance import SeededRandom
 from kube.store import codec
 from kube.store.codec import CodecError
 from kube.store.errors import CorruptError
@@ -23,19 +24,25 @@ from kube.store.raft.storage import MemoryStorage, get_log_position
 from kube.store.wal.disk import LOCK, DataDirectoryError, OsDisk, WalDisk
 from kube.store.wal.log import WalSettings
 from kube.store.wal.rebuild import DamagedMajorityError, open_or_rebuild_members
+from kube.store.wal.record import read_record_at
 from kube.store.wal.recovery import salvage_member
-from kube.store.wal.segment import WalIdentity
+from kube.store.wal.segment import WalIdentity, decode_header
 from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import Syncer, ThreadedIoExecutor
 
 STORE_FILE = "store.json"
 STORE_FILE_TMP = f"{STORE_FILE}.tmp"
+_MAX_HEADER_BYTES = 4096
 _EXTERNAL_FORMAT = 1000
 """Marks a directory whose store is elsewhere. It is a format, because older releases ignore unknown fields."""
 
 
 class ExternalStoreError(DataDirectoryError):
     """A built-in store in this directory would be empty or out of date."""
+
+
+class DamagedStoreFileError(DataDirectoryError):
+    """``store.json`` is damaged or missing. The members may be intact."""
 
 
 class StoreMetadataFile(msgspec.Struct, frozen=True):
@@ -198,7 +205,7 @@ def read_member(path: Path, member: int, rng: random.Random, *, salvage: bool = 
     """
     with _convert_to_data_directory_error(path), contextlib.closing(OsDisk(path)) as disk:
         disk.lock()
-        stored = read_store_file(disk)
+        stored = _read_or_infer_store_file(disk) if salvage else read_store_file(disk)
         if stored is None or not stored.complete:
             raise DataDirectoryError(f"{path} contains no store")
         if member not in stored.members:
@@ -213,6 +220,29 @@ def read_member(path: Path, member: int, rng: random.Random, *, salvage: bool = 
             raise CorruptError(f"{error.detail}; --salvage reads the member up to the damage") from error
         storage.close()
         return storage
+
+
+def _read_or_infer_store_file(disk: WalDisk) -> StoreMetadataFile | None:
+    with contextlib.suppress(DamagedStoreFileError):
+        if (stored := read_store_file(disk)) is not None:
+            return stored
+    return _infer_store_file(Path(disk.path))
+
+
+def _infer_store_file(path: Path) -> StoreMetadataFile | None:
+    """Reads the identities in the members' logs. Those don't say whether the store has other processes, or has
+    moved to etcd, so the result is only for a salvage that the user asks for.
+    """
+    clusters: dict[int, int] = {}
+    for segment in sorted(path.glob("member-*/*.wal")):
+        with contextlib.suppress(OSError, CorruptError), segment.open("rb") as file:
+            if found := read_record_at(memoryview(file.read(_MAX_HEADER_BYTES)), 0, 0):
+                identity = decode_header(segment.name, found[0].payload).identity
+                if segment.parent == member_directory_path(path, identity.member_id):
+                    clusters[identity.member_id] = identity.cluster_id
+    if len(set(clusters.values())) != 1:
+        return None
+    return StoreMetadataFile(min(clusters.values()), tuple(sorted(clusters)), complete=True)
 
 
 def _locate_member(path: Path, stored: StoreMetadataFile, member: int, rng: random.Random) -> WalSettings:
@@ -304,7 +334,14 @@ def _lock_and_open_store_directory(
 def _convert_to_data_directory_error(path: Path) -> Iterator[None]:
     """Converts errors from reading or writing ``path`` to DataDirectoryError."""
     try:
-        yield
+        try:
+            yield
+        except DamagedStoreFileError as error:
+            if (stored := _infer_store_file(path)) is None:
+                raise
+            advice = "The members can be read without that file."
+            commands = _describe_salvage(path, stored, SeededRandom(0), advice)
+            raise DataDirectoryError(f"{error}\n{commands}") from None
     except CorruptError as error:
         raise DataDirectoryError(f"the data directory can't be trusted: {error.detail}") from error
     except CodecError as error:
@@ -327,17 +364,21 @@ def _open_members(
 
 def _describe_recovery(path: Path, stored: StoreMetadataFile, rng: random.Random) -> str:
     """Returns the commands that recover the most from a store that can't repair itself."""
-    positions = {
-        member: get_log_position(salvage_member(_locate_member(path, stored, member, rng)))
-        for member in stored.members
-    }
-    best = max(positions, key=positions.__getitem__)
     advice = "No majority of the members is intact, so acknowledged writes may be lost."
     if stored.standalone:
         advice = (
             "If a majority of the members still runs, replace this one with etcdctl member remove and etcdctl "
             "member add. Otherwise, acknowledged writes may be lost."
         )
+    return _describe_salvage(path, stored, rng, advice)
+
+
+def _describe_salvage(path: Path, stored: StoreMetadataFile, rng: random.Random, advice: str) -> str:
+    positions = {
+        member: get_log_position(salvage_member(_locate_member(path, stored, member, rng)))
+        for member in stored.members
+    }
+    best = max(positions, key=positions.__getitem__)
     if (path / "nodes").is_dir():
         advice += f" After a restore, copy {path / 'nodes'} into the new directory, because it has the files of volumes."
     restore = (
@@ -402,7 +443,7 @@ def _remove_incomplete_store(disk: WalDisk, path: Path) -> None:
     """
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:
-        raise DataDirectoryError(f"{path} contains members of a store, but its {STORE_FILE} is missing")
+        raise DamagedStoreFileError(f"{path} contains members of a store, but its {STORE_FILE} is missing")
     for directory in directories:
         for entry in directory.iterdir():
             entry.unlink()
@@ -415,8 +456,8 @@ def read_store_file(disk: WalDisk) -> StoreMetadataFile | None:
     file = disk.open(STORE_FILE)
     try:
         stored = msgspec.json.decode(file.read(0, file.size()), type=StoreMetadataFile)
-    except msgspec.DecodeError as error:
-        raise DataDirectoryError(
+    except (msgspec.DecodeError, UnicodeError) as error:
+        raise DamagedStoreFileError(
             f"the data directory can't be trusted: {disk.path}/{STORE_FILE}: {error}"
         ) from None
     finally:
@@ -426,19 +467,26 @@ def read_store_file(disk: WalDisk) -> StoreMetadataFile | None:
             f"{disk.path} belongs to a cluster in an external store: use that store, or name another directory"
         )
     if stored.format > codec.FORMAT:
-        raise DataDirectoryError(
+        # If the CRC fits this version's format, only that digit has changed.
+        original = msgspec.structs.replace(stored, format=codec.FORMAT)
+        kind = DamagedStoreFileError if original == original.with_crc() else DataDirectoryError
+        raise kind(
             f"{disk.path} was written in format {stored.format}, but this version reads only formats up to "
             f"{codec.FORMAT}: use a newer version of kube-actors"
         )
     if stored != stored.with_crc():
-        raise DataDirectoryError(f"the data directory can't be trusted: {disk.path}/{STORE_FILE} is damaged")
+        raise DamagedStoreFileError(
+            f"the data directory can't be trusted: {disk.path}/{STORE_FILE} is damaged"
+        )
     return stored
 
 
 def mark_store_external(disk: WalDisk) -> None:
     """Keeps every release from opening or creating a store in this directory, which must be locked."""
     with contextlib.suppress(ExternalStoreError):
-        stored = read_store_file(disk) or StoreMetadataFile(0, (), complete=True)
+        stored = StoreMetadataFile(0, (), complete=True)
+        with contextlib.suppress(DamagedStoreFileError):  # here, the file is only a mark
+            stored = read_store_file(disk) or stored
         _write_store_file(disk, msgspec.structs.replace(stored, format=_EXTERNAL_FORMAT))
 
 
