@@ -16,6 +16,8 @@ from kube.actors import Actor, Ref
 from kube.api.types.batch_v1 import Job
 
 TIMEOUT_SECONDS = 5
+KEEP_SECONDS = 24 * 3600
+"""How long a finished Job stays, with its log and its result."""
 
 
 async def digest(text: str) -> str:
@@ -45,13 +47,19 @@ class Statistics(Actor[str | None]):
 
 def build_job(name: str, task: str, text: str) -> dict[str, Any]:
     # Kubernetes expands $(NAME) in arguments, and reads $$ as $.
-    container = {"name": "task", "image": "task", "args": [name, task, text.replace("$", "$$")]}
+    container = {
+        "name": "task",
+        "image": "task",
+        "args": [name, task, text.replace("$", "$$")],
+        "resources": {"requests": {"memory": "16Mi"}},
+    }
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": name},
         "spec": {
             "backoffLimit": 1,
+            "ttlSecondsAfterFinished": KEEP_SECONDS,
             # A pod that was lost in a crash of the service has this exit code, and is not a failed attempt.
             "podFailurePolicy": {
                 "rules": [{"action": "Ignore", "onExitCodes": {"operator": "In", "values": [137]}}]
@@ -71,7 +79,11 @@ class JobService:
 
     def __init__(self, data_dir: str) -> None:
         self.cluster = Cluster(
-            name="jobs", data_dir=data_dir, programs={"task": self.run_task}, require_programs=True
+            name="jobs",
+            data_dir=data_dir,
+            programs={"task": self.run_task},
+            require_programs=True,
+            fit_machine=True,
         )
         self.started = asyncio.Event()
 
@@ -89,7 +101,8 @@ class JobService:
         self.statistics.tell(task)
         async with asyncio.timeout(TIMEOUT_SECONDS):
             result = await TASKS[task](text)
-        await self.cluster.store.put(f"/results/{name}".encode(), result.encode())
+        lease = await self.cluster.store.grant(KEEP_SECONDS)
+        await self.cluster.store.put(f"/results/{name}".encode(), result.encode(), lease=lease.id)
 
     async def submit(self, request: web.Request) -> web.Response:
         task = request.query.get("task", "")

@@ -15,6 +15,7 @@ HERE = Path(__file__).parent
 cluster = Cluster(
     name="workers",  # for kube why and kube dashboard
     manifests=HERE / "workers.yaml",
+    fit_machine=True,  # pods wait for room, and memory limits apply
     programs={
         "worker": {"app": "tasks:worker", "directory": HERE},
         "countdown": {"app": "tasks:count_down", "directory": HERE},
@@ -39,9 +40,14 @@ async def report_api_error(_: Request, error: ApiError) -> JSONResponse:
 
 @app.put("/jobs/{name}", status_code=202)
 async def submit_job(name: str, seconds: int) -> None:
-    container = {"name": "main", "image": "countdown", "args": [str(seconds)]}
+    container = {
+        "name": "main",
+        "image": "countdown",
+        "args": [str(seconds)],
+        "resources": {"limits": {"memory": "256Mi"}},
+    }
     template = {"spec": {"restartPolicy": "Never", "containers": [container]}}
-    spec = {"backoffLimit": 0, "template": template}
+    spec = {"backoffLimit": 0, "ttlSecondsAfterFinished": 3600, "template": template}
     await cluster.client.create(
         {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": spec}
     )

@@ -11,7 +11,7 @@ spec:
         image: worker
         ports: [{containerPort: 8080}]
         readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
-        resources: {requests: {cpu: 100m}}
+        resources: {requests: {cpu: 100m}, limits: {memory: 256Mi}}
 ---
 apiVersion: v1
 kind: Service
