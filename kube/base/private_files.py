@@ -30,15 +30,17 @@ def ensure_private_directory(path: Path) -> Path:
         path.mkdir(mode=0o700, exist_ok=True)
         found = path.lstat()
     if sys.platform != "win32":
-        is_own = found.st_uid == os.geteuid()
-        if not is_own:
+        if found.st_uid != os.geteuid():
             # Root may open a user's data directory, and a network file system may map the owners.
             parent = path.parent.stat()
             if parent.st_mode & stat.S_ISVTX or found.st_uid not in (0, parent.st_uid):
                 message = "the directory belongs to another user: remove it, or change its owner"
                 raise PermissionError(errno.EPERM, message, str(path))
-        if found.st_mode & 0o077 and (is_own or os.geteuid() == 0):
-            path.chmod(0o700)
+        if found.st_mode & 0o077:
+            with suppress(
+                PermissionError
+            ):  # the file system has no modes, or the trusted owner chose this one
+                path.chmod(0o700)
     return path
 
 

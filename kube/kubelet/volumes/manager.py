@@ -196,6 +196,9 @@ class VolumeManager(ABC):
             raise ValueError(
                 f'volume "{wanted.name}" requested recursive read-only mode, but it is not supported by the runtime'
             )
+        claim = next(
+            each for each in facts.pod.spec.volumes if each.name == wanted.name
+        ).persistent_volume_claim
         host = source.path
         if part:
             own = self._pod_directory(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
@@ -204,7 +207,7 @@ class VolumeManager(ABC):
         return Mount(
             path,
             str(host),
-            readonly=wanted.read_only or source.read_only,
+            readonly=wanted.read_only or source.read_only or (claim is not None and claim.read_only),
             recursive_read_only=recursive in RECURSIVE_READ_ONLY_MODES and facts.recursive_read_only,
             propagation=_PROPAGATION.get(wanted.mount_propagation or "", MountPropagation.PRIVATE),
         )

@@ -58,7 +58,8 @@ def test_the_directories_of_other_users_stay(tmp_path, monkeypatch):
     (foreign / "owner").write_text("ended")
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     monkeypatch.setattr(directories, "has_process_exited", "ended".__eq__)
-    monkeypatch.setattr(Path, "lstat", lambda _: SimpleNamespace(st_uid=os.geteuid() + 1))
+    other = SimpleNamespace(st_uid=os.geteuid() + 1)
+    monkeypatch.setattr(Path, "lstat", lambda path: other if path == foreign else os.lstat(path))
     with closing(PodDirectories()) as own:
         own.ensure_pod_dir("a")
     assert foreign.exists()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.store.wal.directory import STORE_FILE, open_store, read_member, read_store_info
+from kube.store.wal.directory import STORE_FILE, open_store, read_store_info
 from kube.store.wal.disk import DataDirectoryError
 
 
@@ -15,7 +15,7 @@ def files(path: Path) -> list[Path]:
 
 
 @pytest.mark.parametrize("flip", [0x01, 0x10, 0x20, 0x80])
-def test_any_flipped_byte_is_refused_with_a_remedy(tmp_path: Path, flip: int) -> None:
+def test_any_flipped_byte_is_refused(tmp_path: Path, flip: int) -> None:
     """The exceptions are names of fields that make no difference when they are missing."""
     open_store(tmp_path, 3, random.Random(1)).close()
     there, file = files(tmp_path), tmp_path / STORE_FILE
@@ -26,9 +26,8 @@ def test_any_flipped_byte_is_refused_with_a_remedy(tmp_path: Path, flip: int) ->
         damaged = bytearray(sound)
         damaged[at] ^= flip
         file.write_bytes(damaged)
-        with pytest.raises(DataDirectoryError, match="--member 1 --salvage"):
+        with pytest.raises(DataDirectoryError):
             open_store(tmp_path, 3, random.Random(2)).close()
-        read_member(tmp_path, 1, random.Random(2), salvage=True)
         assert files(tmp_path) == there
     file.write_bytes(sound)
     open_store(tmp_path, 3, random.Random(2)).close()

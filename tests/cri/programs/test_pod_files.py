@@ -1,0 +1,127 @@
+"""A pod's files are private, come back after a cleanup, and go when the pod has finished."""
+
+import asyncio
+import os
+import shutil
+import time
+from contextlib import closing
+
+import pytest
+
+from kube import Cluster
+from kube.base.clock import SystemClock
+from kube.cri.programs import directories
+from kube.cri.programs.directories import PodDirectories
+from tests.cri.programs.workloads import build_pod, idle, wait_for_message
+from tests.platforms import needs
+from tests.store.waiting import until
+
+SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "stringData": {"word": "example"}}
+VOLUMES = [{"name": "db", "secret": {"secretName": "db"}}, {"name": "scratch", "emptyDir": {}}]
+MOUNTS = [
+    {"name": "db", "mountPath": "/db"},
+    {"name": "db", "mountPath": "/single/word", "subPath": "word"},
+    {"name": "scratch", "mountPath": "/scratch"},
+]
+POD = build_pod(spec={"volumes": VOLUMES, "restartPolicy": "Never"}, volumeMounts=MOUNTS)
+TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token"
+
+
+@pytest.fixture(autouse=True)
+def shared(tmp_path, monkeypatch):
+    """Takes the place of /dev/shm and of the temporary directory."""
+    folder = tmp_path / "shm"
+    folder.mkdir()
+    folder.chmod(0o1777)
+    monkeypatch.setattr(directories, "_TMPFS_DIR", folder)
+    monkeypatch.setattr("tempfile.tempdir", str(folder))
+    monkeypatch.setattr("kube.kubelet.runtimes.files.VOLUME_CHECK_SECONDS", 0.05)
+    return folder
+
+
+def clean(shared):
+    for each in shared.iterdir():
+        shutil.rmtree(each)
+
+
+def build_cluster(pods, **settings):
+    async def run(pod):
+        pods.put_nowait(pod)
+        await idle(pod)
+
+    return Cluster(programs={"web": run}, manifests=[SECRET, POD], **settings)
+
+
+@needs.file_modes
+async def test_a_running_pod_gets_its_volumes_back_in_private_directories(shared):
+    pods = asyncio.Queue()
+    async with build_cluster(pods) as cluster:
+        pod = await pods.get()
+        paths = [pod.path(each) for each in ("/db/word", "/single/word", "/scratch", TOKEN)]
+        await cluster.settled(0.1, timeout=300)
+        clean(shared)
+        await wait_for_message(cluster.client, "web", "set up again")
+        assert all(each.exists() for each in paths)
+        assert paths[0].read_text() == paths[1].read_text() == "example"
+        assert {each.stat().st_mode & 0o777 for each in shared.iterdir()} == {0o700}
+        paths[0].resolve().unlink()
+        await until(paths[0].exists, pause=0.01)
+
+
+@needs.file_modes
+def test_a_directory_that_was_opened_up_becomes_private_again(tmp_path):
+    with closing(PodDirectories(tmp_path / "kept")) as own:
+        for ensure in (lambda: own.pod_tmpfs_dir("a").parent, own.ensure_volumes_dir, own.ensure_logs_dir):
+            ensure().chmod(0o755)
+            assert ensure().stat().st_mode & 0o777 == 0o700
+
+
+@needs.file_modes
+def test_a_directory_that_now_belongs_to_another_user_is_not_used(monkeypatch):
+    with closing(PodDirectories()) as own:
+        first = own.pod_tmpfs_dir("a")
+        other = os.geteuid() + 1
+        monkeypatch.setattr(os, "geteuid", lambda: other)
+        assert not own.is_intact(str(first))
+        assert own.pod_tmpfs_dir("a") != first
+    assert first.parent.exists()
+
+
+async def test_a_token_is_renewed_after_the_machine_has_slept():
+    class SleepyClock(SystemClock):
+        slept = 0
+
+        def now(self):
+            return time.time() + self.slept
+
+    pods, clock = asyncio.Queue(), SleepyClock()
+    async with build_cluster(pods, clock=clock) as cluster:
+        file = (await pods.get()).path(TOKEN)
+        await cluster.settled(0.1, timeout=300)
+        before = file.read_text()
+        clock.slept = 8 * 3600
+        await until(lambda: file.read_text() != before, pause=0.01)
+
+
+async def test_a_finished_pod_keeps_only_its_log_and_its_status(shared):
+    async def run(pod):
+        pod.path("/scratch/file").write_text("scratch")
+        pod.path("/dev/termination-log").write_text("goodbye")
+        pod.log("hello")
+
+    async with Cluster(programs={"web": run}, manifests=[SECRET, POD]) as cluster:
+        pod = await cluster.client.wait_for("pod/web", "Succeeded")
+        assert {each.suffix or each.name for each in shared.rglob("*") if each.is_file()} == {"owner", ".log"}
+        assert pod.status.container_statuses[0].state.terminated.message == "goodbye"
+        assert await cluster.client.logs(pod) == "hello\n"
+        await cluster.client.delete(pod)
+        await until(lambda: not list(shared.rglob("*.log")), pause=0.01)
+
+
+async def test_pods_without_programs_need_no_directory(shared):
+    async with Cluster(programs={"other": idle}, manifests=[SECRET, POD]) as cluster:
+        await cluster.client.wait_for("pod/web", lambda pod: pod.status.phase != "Pending")
+        await cluster.client.logs("web")
+        await cluster.client.delete("pod/web")
+        await cluster.client.wait_for_deletion("pod/web")
+        assert not list(shared.iterdir())
