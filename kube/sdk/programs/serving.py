@@ -5,7 +5,7 @@ import inspect
 import logging
 import sys
 from collections.abc import Callable
-from contextlib import closing, nullcontext, suppress
+from contextlib import closing, suppress
 from typing import Any, Final
 
 from kube.base.acceptor import close_servers
@@ -156,7 +156,10 @@ async def _serve_asgi(
 
     server = _create_uvicorn_server(call_app, address)
     try:
-        await server.serve()
+        # Server.serve would also install signal handlers, and has no option against that.
+        await server.startup()
+        if server.started:
+            await server.main_loop()
         raise RuntimeError("the application has failed to start")
     except SystemExit as error:  # uvicorn exits if it can't listen
         raise RuntimeError(
@@ -190,6 +193,6 @@ def _create_uvicorn_server(app: Any, address: tuple[str, int]) -> Any:
     # Every client of a Service is 127.0.0.1, whose X-Forwarded-For header uvicorn would trust.
     config = uvicorn.Config(app, *address, log_config=None, proxy_headers=False, backlog=_BACKLOG)
     server: Any = uvicorn.Server(config)
-    server.capture_signals = nullcontext
-    server.install_signal_handlers = nullcontext  # its name before uvicorn 0.29
+    config.load()
+    server.lifespan = config.lifespan_class(config)
     return server

@@ -266,3 +266,25 @@ async def test_an_application_without_a_lifespan_is_blamed_only_for_its_requests
         ([RAISED], False) if error is ValueError else ([], True)
     )
     send_lifespan.assert_not_called()
+
+
+async def test_no_signal_is_taken_however_uvicorn_names_its_methods(monkeypatch):
+    import uvicorn
+
+    async def serve_with_signals(server):
+        signal.signal(signal.SIGTERM, server.handle_exit)
+        await original(server)
+
+    original, taken = uvicorn.Server.serve, []
+    with closing(PortPool()) as ports, monkeypatch.context() as patch:
+        patch.setattr(uvicorn.Server, "serve", serve_with_signals)
+        patch.setattr(signal, "signal", lambda number, _: taken.append(number))
+        port = ports.allocate()
+        app = build_fastapi_app(lambda: 1)
+        task = asyncio.create_task(serve_application(app, ("127.0.0.1", port), logging.getLogger(), bool))
+        await until(lambda: has_listener(port))
+        async with aiohttp.request("GET", f"http://127.0.0.1:{port}/") as response:
+            assert await response.json() == 1
+        task.cancel()
+        await asyncio.wait([task])
+    assert taken == []
