@@ -260,7 +260,14 @@ def _has_started_without_program(pod: Pod, programs: Sequence[str]) -> bool:
 
 def _describe_rewriting(evidence: PodEvidence, findings: Sequence[Finding]) -> Iterator[str]:
     for container in all_containers(evidence.pod.spec):
-        for reason in ("Rewritten", "NotAdapted", "PortInUse"):
+        for reason in (
+            "Rewritten",
+            "NotAdapted",
+            "PortInUse",
+            "OtherServer",
+            "NotMounted",
+            "ReadOnlyDirectory",
+        ):
             event = evidence.find_last_event(reason, container=container.name)
             if event and not any(each.text.endswith(event.message) for each in findings):
                 yield f"Container {container.name}: {event.message}"

@@ -29,6 +29,7 @@ from kube.cri.programs.entry_points import (
     build_base_environment,
     build_import_path_variable,
 )
+from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule, find_image_rule
 from kube.cri.stats import ImageFsInfo
 
@@ -87,11 +88,11 @@ class HostImageService:
         if rule.app:
             variables |= build_import_path_variable()
         env = tuple(f"{name}={value}" for name, value in variables.items())
-        config = ImageConfig(env=env, working_dir=rule.directory or self._working_dir)
+        config = ImageConfig(env=env, working_dir=rule.working_dir or rule.directory or self._working_dir)
         return ImageRoot(config, (HOST,))
 
     def apply_rule(self, config: ContainerConfig) -> ContainerConfig:
-        """Adds the entry point and the variables of a host image's rule. Raises RuntimeServiceError."""
+        """Adds the entry point, the variables and the mounts of a host image's rule. Raises RuntimeServiceError."""
         rule = find_image_rule(self._rules, config.image_ref.removeprefix(PREFIX))
         assert rule is not None
         entry_point, variables = adapt_to_container(rule, config)
@@ -100,7 +101,8 @@ class HostImageService:
                 f"no command specified: give the container a command, or add one to the rule for {rule.image}"
             )
         envs = tuple((dict(config.envs) | variables).items())
-        return replace(config, command=config.command or tuple(entry_point), envs=envs)
+        mounts = (*fit_rule_mounts(rule, config.mounts), *config.mounts)
+        return replace(config, command=config.command or tuple(entry_point), envs=envs, mounts=mounts)
 
     async def release_container_rootfs(self, holder: str) -> None:
         await self._others.release_container_rootfs(holder)

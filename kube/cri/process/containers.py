@@ -25,6 +25,7 @@ from kube.cri.programs.file_names import is_renamed_file_mount
 from kube.cri.programs.mount_paths import select_hiding_paths
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.references import HOST
+from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
@@ -51,7 +52,8 @@ class HostProgramContainerManager(ContainerManager):
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
-        possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
+        with translate_os_errors():
+            possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is not None and not sandbox.config.host_users:  # an ID-mapped root has only one disk
             disks = find_disk_mount_points(Path("/proc/self/mountinfo").read_text())  # noqa: ASYNC240  # procfs does not block
@@ -134,14 +136,17 @@ def build_program_config(
     entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
     if rule.app:
         arguments = list(config.args)
-        of_rule |= build_mounts_variable(Mount(*paths) for paths in folders.items())
+        of_rule |= build_mounts_variable(
+            Mount(*paths) for paths in ({path: path for path in rule.mounts} | folders).items()
+        )
+    volumes = [replace(mount, container_path=folders[mount.container_path]) for mount in config.mounts]
     return replace(
         config,
         command=(*entry_point, *arguments) if rule.is_process else SCRIPT,
         args=(),
-        working_dir=rule.directory or folder,
+        working_dir=rule.working_dir or rule.directory or folder,
         envs=tuple({**build_base_environment(rule, environment), **own, **of_rule}.items()),
-        mounts=tuple(replace(mount, container_path=folders[mount.container_path]) for mount in config.mounts),
+        mounts=(*fit_rule_mounts(rule, volumes), *volumes),
         stdin=config.stdin if rule.is_process else True,
         tty=config.tty and rule.is_process,
     )

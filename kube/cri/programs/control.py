@@ -25,6 +25,7 @@ DEFAULT_PORT: Final = 8000
 """The port of an application whose container declares none."""
 DEFAULT_PORT_VARIABLE: Final = "KUBE_PROGRAM_PORT"
 """The first port that the container declares."""
+INTERFACE_VARIABLE: Final = "KUBE_PROGRAM_INTERFACE"
 _REQUEST_TIMEOUT_SECONDS: Final = 60.0
 _ERRORS: Final = (LookupError, OSError, RuntimeError, TypeError, ValueError)
 

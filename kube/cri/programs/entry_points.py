@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
-from kube.cri.programs.control import DEFAULT_PORT_VARIABLE
+from kube.cri.programs.control import DEFAULT_PORT_VARIABLE, INTERFACE_VARIABLE
 from kube.cri.programs.rules import ImageRule
 
 _INHERITED_BY_HOST_IMAGES: Final = (
@@ -75,6 +75,8 @@ def build_rule_environment(
     own = {name: expand_references(value, variables, port) for name, value in rule.environment.items()}
     if rule.app:
         own |= build_import_path_variable()
+    if rule.interface != "auto":
+        own[INTERFACE_VARIABLE] = rule.interface
     if (rule.app or rule.host_image) and container.ports:
         own[DEFAULT_PORT_VARIABLE] = str(container.ports[0][1])
     return own
@@ -117,9 +119,19 @@ def expand_references(text: str, variables: Mapping[str, str], port: Callable[[i
     return _REFERENCE_PATTERN.sub(replace, text)
 
 
-def find_executable(name: str, variables: Mapping[str, str], directory: str) -> str:
-    """Returns the path of a program, as a shell in ``directory`` would find it. Raises RuntimeServiceError."""
+def find_executable(
+    name: str, variables: Mapping[str, str], directory: str, locate: Callable[[str], str] = str
+) -> str:
+    """Returns the path of a program, as a shell in ``directory`` would find it. ``locate`` returns the host's path
+    for one in a mount. Raises RuntimeServiceError.
+    """
     wanted = name if Path(name).name == name else str(Path(directory, name).absolute())
+    for folder in variables.get("PATH", "").split(os.pathsep):
+        path = str(Path(folder, wanted).absolute())
+        if shutil.which(locate(path)):
+            if locate(path) != path:
+                return path
+            break
     found = shutil.which(wanted, path=variables.get("PATH"))
     if found is None:
         raise RuntimeServiceError(f'the program "{name}" is not found on the host')

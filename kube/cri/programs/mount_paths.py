@@ -1,9 +1,9 @@
-"""Finds the mount paths at which a volume would replace a rule's program, with the runtime ``process``."""
+"""Finds the mount paths at which a volume would replace a rule's program."""
 
 import os
 import sys
 import sysconfig
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -30,7 +30,21 @@ def select_hiding_paths(rule: ImageRule, paths: Iterable[str], environment: Mapp
     def hides_code(mount: Path) -> bool:
         return any(map(mount.is_relative_to, libraries)) or any(each.is_relative_to(mount) for each in needed)
 
-    return [each for each in paths if hides_code(_resolve(Path("/", each)))]
+    return [each for each in paths if each not in rule.mount_over and hides_code(_resolve(Path("/", each)))]
+
+
+def select_code_paths(rule: ImageRule, paths: Sequence[str], environment: Mapping[str, str]) -> list[str]:
+    """Also returns those where a new file could be imported, because a process outside of a container has all of
+    the user's permissions.
+    """
+    variables = {**environment, **rule.environment}
+    places = [rule.directory, variables.get("HOME", ""), sys.prefix, *sys.path]
+    places += variables.get("PYTHONPATH", "").split(os.pathsep)
+    words = (Path(rule.directory, each) for each in build_entry_point(rule))
+    roots = {*map(_resolve, places), *(_resolve(each).parent for each in filter(os.path.isfile, words))}
+    roots.discard(Path("/"))
+    inside = [each for each in paths if not roots.isdisjoint(_resolve(each).parents)]
+    return [*inside, *select_hiding_paths(rule, paths, environment)]
 
 
 def _resolve(path: str | Path) -> Path:

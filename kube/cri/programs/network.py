@@ -38,6 +38,8 @@ class PodNetwork:
 
     host = LOOPBACK
     """The address on which programs listen."""
+    is_virtual = False
+    """Whether this is the network of virtual time, which has no processes and no ports of the host."""
 
     def __init__(self) -> None:
         self._ports = PortPool()
@@ -102,6 +104,9 @@ class PodNetwork:
         if port not in self._fixed_ports and not has_listener(port):
             self._fixed_ports[port] = pod
         return self._fixed_ports.get(port) is pod
+
+    def get_port_holder(self, port: int) -> ProgramPod | None:
+        return self._fixed_ports.get(port)
 
     def describe_port_conflict(self, port: int) -> str:
         holder = self._fixed_ports.get(port)
@@ -188,6 +193,21 @@ class PodNetwork:
         caller routes the connection, so that it is balanced and faults apply.
         """
         return ""
+
+    def is_own_listener(self, address: Address) -> bool:  # noqa: ARG002  # for subclasses
+        return False
+
+    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:  # noqa: ARG002  # for subclasses
+        """Maps each ``NAME_SERVICE_HOST`` with a port of that Service to its name, unless that leads to the Service."""
+        return {}
+
+    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:  # noqa: ARG002  # for subclasses
+        """Returns the name that a loopback address stands for, if it stands for only one."""
+        return ""
+
+    async def would_reset(self, address: Address) -> bool:  # noqa: ARG002  # for subclasses
+        """Returns whether the address is that of a listener behind which no pod listens."""
+        return False
 
     def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:  # noqa: ARG002  # for subclasses
         """Returns the name of a Service that has the port, if nothing listens at this local address."""

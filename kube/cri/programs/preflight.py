@@ -13,7 +13,8 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.base.logging import USER, get_logger
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs import entry_points
-from kube.cri.programs.rules import ImageRule
+from kube.cri.programs.rule_mounts import find_host_path, list_rule_mounts
+from kube.cri.programs.rules import ImageRule, split_app
 
 _SHELL_WORD_PATTERN: Final = re.compile(r"&&?|\|\|?|\S*;|[12&]?>\S*|<|\S*\$\{?[A-Z_]\S*")
 
@@ -32,7 +33,7 @@ def check_rules(rules: Iterable[ImageRule], *, strict: bool = False) -> None:
             )
         if problem := _find_problem(rule):
             message = f"the rule for {rule.image} can't run: {problem}"
-            if strict or rule.app or rule.host_image or rule.directory or rule.venv:
+            if strict or rule.app or rule.host_image or rule.directory or rule.venv or rule.mounts:
                 errors.append(message)
             else:
                 get_logger(USER).warning(message)
@@ -50,6 +51,9 @@ def _find_shell_syntax(rule: ImageRule) -> str:
 def _find_problem(rule: ImageRule) -> str:
     if rule.directory and not Path(rule.directory).is_dir():
         return f"there is no directory {rule.directory}"
+    for path, source in rule.mounts.items():
+        if not os.path.exists(source):  # noqa: PTH110  # os.path.exists never raises
+            return f"there is no {source} to mount at {path}"
     if rule.venv and not Path(entry_points.get_python(rule)).is_file():
         return f"{rule.venv} is not a virtual environment: create it with python -m venv"
     for name in sorted(entry_points.list_references(rule)):
@@ -59,12 +63,22 @@ def _find_problem(rule: ImageRule) -> str:
             and not entry_points.POD_PORT_PATTERN.fullmatch(name)
         ):
             return f"$({name}) is not a port of the pod: write it like $(POD_PORT_80)"
+    return _find_program_problem(rule)
+
+
+def _find_program_problem(rule: ImageRule) -> str:
     variables = {**entry_points.build_base_environment(rule, os.environ), **rule.environment}
     if rule.app:
         return _find_module_problem(rule, variables)
-    if rule.command:
+    if rule.command and not (rule.working_dir and "/" in rule.argv[0]):  # it may be in a volume
+        mounts = list_rule_mounts(rule)
         try:
-            entry_points.find_executable(rule.argv[0], variables, rule.directory)
+            entry_points.find_executable(
+                find_host_path(rule.argv[0], mounts) or rule.argv[0],
+                variables,
+                rule.directory,
+                lambda path: find_host_path(path, mounts) or path,
+            )
         except RuntimeServiceError as error:
             return f"{error}: install it, or give the rule its path or its venv"
     return ""
@@ -73,7 +87,14 @@ def _find_problem(rule: ImageRule) -> str:
 def _find_module_problem(rule: ImageRule, variables: dict[str, str]) -> str:
     if getattr(sys, "frozen", False):
         return "a packaged application can't start Python: use a coroutine function or a command"
-    command = (entry_points.get_python(rule), entry_points.BOOTSTRAP_SCRIPT, "--check", rule.app)
+    if rule.working_dir or rule.mounts:  # the module may exist only in the pod
+        return ""
+    command = (
+        entry_points.get_python(rule),
+        entry_points.BOOTSTRAP_SCRIPT,
+        "--check",
+        split_app(rule.app)[0],
+    )
     try:
         done = subprocess.run(  # noqa: S603  # the user configured this program
             command,

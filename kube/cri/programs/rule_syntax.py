@@ -11,7 +11,7 @@ from kube.apimachinery import config_files
 from kube.base.paths import expand_path
 from kube.base.shell import split_command
 from kube.cri.programs.references import HOST, PYTHON_SCHEME
-from kube.cri.programs.rules import ADDRESS_PATTERN, APP_PATTERN, ImageRule, sort_by_specificity
+from kube.cri.programs.rules import ADDRESS_PATTERN, APP_PATTERN, ImageRule, Interface, sort_by_specificity
 
 _HOST_IMAGE: Final = "host-image"
 _NO_BREAK_SPACE: Final = "it has a no-break space: type a plain one"
@@ -28,6 +28,11 @@ class _Fields(msgspec.Struct, kw_only=True, rename="camel"):
     venv: str = ""
     python_hook: bool = True
     environment: dict[str, str] = {}
+    interface: Interface = "auto"
+    mounts: dict[str, str] = {}
+    working_dir: str = ""
+    mount_over: list[str] = []
+    mount_volumes: bool = True
 
     def __post_init__(self) -> None:
         if "\xa0" in self.command:
@@ -112,6 +117,7 @@ def _build_rule(image: str, what: Any, base: Path = Path()) -> ImageRule:
         for name in ("directory", "venv"):
             if fields[name]:
                 fields[name] = base / expand_path(fields[name])
+        fields["mounts"] = {path: str(base / expand_path(source)) for path, source in what.mounts.items()}
         return ImageRule(**fields)
     if isinstance(what, list | tuple | os.PathLike):
         command: Any = what
@@ -129,7 +135,7 @@ def _parse_program(text: str) -> _Fields:
     fields = _Fields(host_image=text.split()[:1] == [_HOST_IMAGE])
     if fields.host_image:
         text = text.removeprefix(_HOST_IMAGE).lstrip()
-    if " " not in text and APP_PATTERN.fullmatch(text):
+    if " " not in text.partition("(")[0] and APP_PATTERN.fullmatch(text):
         fields.app = text
     else:
         fields.command = text
@@ -139,7 +145,7 @@ def _parse_program(text: str) -> _Fields:
 def _to_yaml_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Lets a dict in Python have paths, and the spelling of ``ImageRule``."""
     plain = msgspec.to_builtins(dict(fields), enc_hook=os.fspath)
-    spellings = {"host_image": "hostImage", "python_hook": "pythonHook"}
+    spellings = {each.name: each.encode_name for each in msgspec.structs.fields(_Fields)}
     return {spellings.get(name, name): value for name, value in plain.items()}
 
 

@@ -1,6 +1,7 @@
 """Rules that map images to host programs. Does no I/O."""
 
 import os
+import posixpath
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from math import inf
@@ -10,16 +11,18 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from kube.api.helpers.images import parse_image_name
-from kube.apimachinery.arguments import coerce_fields
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
 from kube.base.paths import expand_path
+from kube.base.settings import check_fields
 from kube.base.shell import split_command
 from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
 ADDRESS_PATTERN: Final = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):([0-9]{1,5})")
-APP_PATTERN: Final = re.compile(r"(?:[\w.]+|.+\.py):[^\W\d][\w.]*(?:\([^:]*\))?")
+APP_PATTERN: Final = re.compile(r"([\w.]+|.+?\.py):([^\W\d][\w.]*(?:\(.*\))?)")
+
+Interface = Literal["auto", "asgi", "asgi2", "wsgi", "aiohttp", "coroutine"]
 
 ProgramKind = Literal["coroutine", "module", "image", "command"]
 """Decides which fields of a pod have an effect. An address counts as a command."""
@@ -65,15 +68,53 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """Whether Python processes on the default nodes load the hook that makes the Service names, ports and mount
     paths in their code work.
     """
+    interface: Interface = "auto"
+    """How ``app``, or the result of its factory, is called. By default, that is guessed from its signature."""
+    mounts: Mapping[str, str] = EMPTY_MAP
+    """Maps paths in the pod to the host's files or directories that appear there, in place of a Dockerfile's
+    ``COPY``. They are not copies, so the pod's writes reach the host.
+    """
+    working_dir: str = ""
+    """The working directory as a path in the pod, like a Dockerfile's ``WORKDIR``."""
+    mount_over: Sequence[str] = ()
+    """The mount paths at which a volume may hide the host's own files, or lie among the program's code."""
+    mount_volumes: bool = True
+    """Whether the default nodes mount volumes at their paths, where Linux allows that."""
 
     def __post_init__(self) -> None:
-        coerce_fields(self, command=_to_words)
+        check_fields(self, command=_to_words, mounts=_to_path_strings)
         if not self.image:
             raise ValueError("a rule needs an image")
         self._check_program()
+        self._normalize_pod_paths()
         for name in ("directory", "venv"):
             if path := getattr(self, name):
                 force_setattr(self, name, str(expand_path(path).absolute()))
+
+    def _normalize_pod_paths(self) -> None:
+        def normalize(field: str, path: str) -> str:
+            if not self.is_process:
+                raise ValueError(f"the rule for {self.image} starts no process, so it can't have {field}")
+            normal = "/" + posixpath.normpath(path).lstrip("/")
+            if not path.startswith("/") or "\0" in path or (normal == "/" and field != "workingDir"):
+                raise ValueError(
+                    f"{field} of {self.image} takes absolute paths in the pod, such as /app, not {path!r}"
+                )
+            return normal
+
+        if self.working_dir and self.directory:
+            raise ValueError(
+                f"the rule for {self.image} has two working directories: keep workingDir, and move directory to mounts"
+            )
+        if self.working_dir:
+            force_setattr(self, "working_dir", normalize("workingDir", self.working_dir))
+        force_setattr(self, "mount_over", tuple(normalize("mountOver", each) for each in self.mount_over))
+        if self.mounts:
+            mounts = {
+                normalize("mounts", path): str(expand_path(source).absolute())
+                for path, source in self.mounts.items()
+            }
+            force_setattr(self, "mounts", mounts)
 
     def _check_program(self) -> None:
         try:
@@ -95,6 +136,8 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             raise ValueError(
                 f"the address for {self.image} is HOST:PORT, as 127.0.0.1:9443, not {self.address}"
             )
+        if self.interface != "auto" and not self.app:
+            raise ValueError(f"the rule for {self.image} has no app, so it can't have an interface")
         if self.app and APP_PATTERN.fullmatch(self.app) is None:
             raise ValueError(f"the app for {self.image} is MODULE:NAME, as shop.main:app, not {self.app}")
 
@@ -129,6 +172,18 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 def _to_words(command: Any) -> tuple[str, ...]:
     return tuple(map(os.fspath, [command] if isinstance(command, os.PathLike) else command))
+
+
+def _to_path_strings(mounts: Any) -> dict[str, str]:
+    return {os.fspath(path): os.fspath(source) for path, source in dict(mounts).items()}
+
+
+def split_app(target: str) -> tuple[str, str]:
+    """Splits ``MODULE:NAME``. Both a file's path and a factory's arguments may contain colons."""
+    if found := APP_PATTERN.fullmatch(target):
+        return found[1], found[2]
+    module, _, name = target.rpartition(":")
+    return module, name
 
 
 def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:

@@ -1,7 +1,7 @@
 """Lists the fields of a pod that have no effect on a coroutine or a host program. Does no I/O."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import PurePath
 from typing import Final
 
@@ -16,6 +16,7 @@ from kube.api.types.core_v1 import (
     SecurityContext,
     Volume,
 )
+from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.programs.rules import ImageRule, ProgramKind
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.container import all_containers
@@ -26,19 +27,24 @@ _INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ru
 _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 
 
-def list_unsupported_fields(pod: Pod, programs: Mapping[str, ProgramKind]) -> list[str]:
-    """Describes a pod on a simulated node. ``programs`` has its containers that run a program, by name."""
+def list_unsupported_fields(
+    pod: Pod, programs: Mapping[str, ProgramKind], processes: Mapping[str, ImageRule] = EMPTY_MAP
+) -> list[str]:
+    """Describes a pod on a simulated node. ``programs`` has its containers that run a program, by name.
+    ``processes`` has those that are processes of the host, which report their missing mounts themselves.
+    """
     found = list(iter_ignored_pod_fields(pod.spec))
     for container in all_containers(pod.spec):
         if container.name not in programs:
             found.append(f"the container {container.name} has no program, and is only simulated")
             continue
         kind = programs[container.name]
+        rule = processes.get(container.name)
         gaps = (
-            *iter_ignored_process_fields(container, kind),
+            *iter_ignored_process_fields(container, kind, rule.mounts if rule else ()),
             *_iter_port_gaps(container),
             *_iter_handler_gaps(container, kind),
-            *_iter_mount_gaps(pod.spec, container, kind),
+            *_iter_mount_gaps(pod.spec, container, kind, is_process=rule is not None),
         )
         found += (f"in {container.name}, {each}" for each in gaps)
     return found
@@ -94,11 +100,12 @@ def describe_changed_command(container: Container, rule: ImageRule) -> str:
     return ""
 
 
-def iter_ignored_process_fields(container: Container, kind: ProgramKind) -> Iterator[str]:
+def iter_ignored_process_fields(
+    container: Container, kind: ProgramKind, rule_mounts: Iterable[str] = ()
+) -> Iterator[str]:
     yield from iter_ignored_command(container, kind)
-    is_mounted = any(
-        f"{container.working_dir}/".startswith(f"{mount_path(each)}/") for each in container.volume_mounts
-    )
+    paths = (*map(mount_path, container.volume_mounts), *rule_mounts)
+    is_mounted = any(f"{container.working_dir}/".startswith(f"{each}/") for each in paths)
     fields = {
         "securityContext": container.security_context not in (None, SecurityContext()),
         "resources.limits": container.resources.limits,
@@ -143,7 +150,9 @@ def _iter_handler_gaps(container: Container, kind: ProgramKind) -> Iterator[str]
             yield f"{name} connects to the pod instead of {action.host}"
 
 
-def _iter_mount_gaps(spec: PodSpec, container: Container, kind: ProgramKind) -> Iterator[str]:
+def _iter_mount_gaps(
+    spec: PodSpec, container: Container, kind: ProgramKind, *, is_process: bool
+) -> Iterator[str]:
     volumes = {each.name: each for each in spec.volumes}
     for mount in container.volume_mounts:
         volume = volumes[mount.name]
@@ -153,10 +162,13 @@ def _iter_mount_gaps(spec: PodSpec, container: Container, kind: ProgramKind) -> 
             yield f"{path} is not mounted, because of the type of the volume {volume.name}"
             continue
         claim = volume.persistent_volume_claim
-        if (mount.read_only and not has_projected_files(volume)) or (claim is not None and claim.read_only):
+        is_read_only = (mount.read_only and not has_projected_files(volume)) or (
+            claim is not None and claim.read_only
+        )
+        if is_read_only and not is_process:
             yield f"{path} is writable despite readOnly"
         if volume.empty_dir is not None and (volume.empty_dir.size_limit or volume.empty_dir.medium):
             yield f"{path} is on disk, and has no size limit"
         for outer in map(mount_path, container.volume_mounts):
-            if path.startswith(f"{outer}/"):
+            if path.startswith(f"{outer}/") and not is_process:
                 yield f"{path} is found only by its full path, and not in the directory of {outer}"

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from kube.api.types.core_v1 import ConfigMap, Container, Pod, Secret
 from kube.cri.programs.mount_paths import select_hiding_paths
 from kube.cri.programs.processes.rewriting import is_safe_env_var
-from kube.cri.programs.rules import ProgramKind
+from kube.cri.programs.rules import ImageRule, ProgramKind
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet import events
 from kube.kubelet.container import all_containers
@@ -38,11 +38,14 @@ class UnsupportedFieldReporter:
     async def _list_unsupported(self, pod: Pod) -> list[str]:
         found: list[str] = []
         programs: dict[str, ProgramKind] = {}
+        processes: dict[str, ImageRule] = {}
         for container in all_containers(pod.spec):
             rule = self._programs.find_image_rule(container.image)
             if rule is None:
                 continue
             programs[container.name] = rule.kind
+            if rule.is_process and not self._programs.network.is_virtual:
+                processes[container.name] = rule
             if changed := unsupported.describe_changed_command(container, rule):
                 found.append(f"in {container.name}, {changed}")
             # Such a pod can succeed without its work, so an Event is too easy to miss.
@@ -72,7 +75,7 @@ class UnsupportedFieldReporter:
                 )
                 found += (f"in {container.name}, {each}" for each in list_gaps(container, rule.kind))
         if not self._has_containers:
-            found += unsupported.list_unsupported_fields(pod, programs)
+            found += unsupported.list_unsupported_fields(pod, programs, processes)
         elif "coroutine" in programs.values():
             found += unsupported.iter_ignored_pod_fields(pod.spec)
         return found

@@ -1,7 +1,7 @@
 """A script that runs ``kube program`` in a rule's virtual environment, which need not contain kube-actors.
 
 The cluster's import path is appended to the environment's own. Arguments: ``MODULE:NAME`` and the pod's arguments,
-or ``--check MODULE:NAME``, which looks for the module without importing it.
+or ``--check MODULE``, which looks for the module without importing it.
 """
 
 import os
@@ -29,7 +29,7 @@ def main() -> None:
         from kube.sdk.programs.container import run_program  # noqa: PLC0415  # needs the import path
 
         run_program(sys.argv[1], sys.argv[2:])
-    module = sys.argv[2].rpartition(":")[0]
+    module = sys.argv[2]
     if not (Path(module).expanduser().is_file() or _has_module(module)):
         sys.exit(f"there is no module {module} in {Path.cwd()}: check its name and the rule's directory")
 

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, NoReturn, get_args
 
 from msgspec.structs import replace
 
@@ -21,10 +21,11 @@ from kube.base.sources import SourceError
 from kube.client.kubeconfig.in_cluster import find_pod_namespace
 from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.context import ContainerContext, MountedPaths
-from kube.cri.programs.control import CONTROL_VARIABLE, MOUNTS_VARIABLE, ControlClient
+from kube.cri.programs.control import CONTROL_VARIABLE, INTERFACE_VARIABLE, MOUNTS_VARIABLE, ControlClient
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.log import Stream
 from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.rules import Interface, split_app
 from kube.sdk.programs.entry_point import load_entry_point
 from kube.sdk.programs.interpreter import prepare_interpreter
 from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
@@ -36,14 +37,40 @@ if TYPE_CHECKING:
 def run_program(target: str, args: Sequence[str]) -> NoReturn:
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda *_: os._exit(TERMINATED_EXIT_CODE))
-    prepare_interpreter(target.rpartition(":")[0], args)
+    prepare_interpreter(split_app(target)[0], args)
     with asyncio.Runner() as runner:  # a module that asks for the event loop gets the one that will serve it
         try:
-            function = load_entry_point(target)
+            function = _load(target, runner)
         except SourceError as error:
             _print_traceback_of_module(error.__cause__)
             sys.exit(f"Error: {error}")
         sys.exit(runner.run(_run_until_exit(function, args)))
+
+
+def _load(target: str, runner: asyncio.Runner) -> PodFunction:
+    """Only uvicorn loads an application on the running loop. Any other program may start a loop of its own."""
+
+    async def load_on_loop() -> PodFunction:
+        return load_entry_point(target, interface)
+
+    interface = os.environ.get(INTERFACE_VARIABLE) or "auto"
+    if interface not in get_args(Interface):
+        raise SourceError(
+            f"${INTERFACE_VARIABLE} is one of {', '.join(get_args(Interface))}, not {interface}"
+        )
+    if not interface.startswith("asgi"):
+        try:
+            return load_entry_point(target, interface)
+        except (RuntimeError, SourceError) as error:
+            # Only its text identifies this error of asyncio.
+            if not str(error).endswith("no running event loop"):
+                raise
+        _write_log(
+            f"{target} needs a running event loop, so it is loaded again on one. "
+            "To load an ASGI application only once, set interface: asgi in its rule.",
+            "stderr",
+        )
+    return runner.run(load_on_loop())
 
 
 def _print_traceback_of_module(error: BaseException | None) -> None:

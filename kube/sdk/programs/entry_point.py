@@ -6,38 +6,53 @@ import sys
 from argparse import ArgumentError, ArgumentParser
 from functools import partial
 from operator import attrgetter
-from typing import Any
+from typing import Any, Final
 
-from kube.base.sources import SourceError, import_source
+from kube.base.sources import SourceError, import_application
 from kube.cri.programs.control import DEFAULT_PORT, DEFAULT_PORT_VARIABLE
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.ports import LOOPBACK
+from kube.cri.programs.rules import split_app
+from kube.sdk.programs.interfaces import adapt_application, guess_interface, takes_argv
 from kube.sdk.programs.program import PodProgram
-from kube.sdk.programs.serving import accepts_arguments, is_aiohttp_application
+from kube.sdk.programs.serving import accepts_arguments
+
+_ARGUMENT_COUNTS: Final = {"coroutine": 1, "asgi2": 1, "wsgi": 2, "asgi": 3}
+_GUESS_NOTE: Final = (
+    "It was called with the pod, like a coroutine function. If it is an application, set interface in its rule "
+    "to wsgi, asgi, asgi2 or aiohttp. If it is a factory, write its call, as in main:create_app()."
+)
 
 
-def load_entry_point(target: str) -> PodFunction:
+def load_entry_point(target: str, interface: str = "auto") -> PodFunction:
     """Imports the module from the working directory. ``NAME()`` calls a factory or a main function. Raises SourceError."""
-    module, _, name = target.rpartition(":")
+    module, name = split_app(target)
     attribute = name.partition("(")[0]
     if not module or not all(map(str.isidentifier, attribute.split("."))):
         raise SourceError(
             f"name the program as MODULE:FUNCTION or MODULE:APP, such as shop:app, not {target}"
         )
     arguments = None if attribute == name else _parse_arguments(name)
-    loaded = import_source(module)
+    loaded = import_application(module)
     try:
         found = attrgetter(attribute)(loaded)
     except AttributeError:
         raise SourceError(f"{module} has no function {attribute}, and no application of that name") from None
-    if arguments is None and _takes_argv(found):
+    if arguments is None and interface == "auto" and takes_argv(found):
         arguments = [sys.argv[1:]], {}
-    if arguments is None and (function := _to_pod_function(found)) is not None:
+    if arguments is None and (function := _to_pod_function(found, interface)) is not None:
         return function
     if not callable(found):
         raise SourceError(f"{target} is neither a function, nor an ASGI, WSGI or aiohttp application")
+    if arguments is None and not accepts_arguments(found, 0):
+        if interface != "aiohttp":
+            raise SourceError(
+                f"{target} does not fit the interface {interface}: set interface in its rule to wsgi, asgi, asgi2, "
+                f'aiohttp or coroutine, or give a factory its arguments, as in {attribute}("dev")'
+            )
+        arguments = [sys.argv[1:]], {}
     args, options = arguments or ([], {})
-    return partial(_run_result, found(*args, **options))
+    return partial(_run_result, found(*args, **options), interface)
 
 
 def _parse_arguments(call: str) -> tuple[list[Any], dict[str, Any]]:
@@ -50,27 +65,57 @@ def _parse_arguments(call: str) -> tuple[list[Any], dict[str, Any]]:
         raise SourceError(f'a factory takes only literals, as in create_app("dev"), not {call}') from None
 
 
-def _takes_argv(found: object) -> bool:
-    """Recognizes the factory of ``python -m aiohttp.web``."""
-    return inspect.isfunction(found) and list(inspect.signature(found).parameters) == ["argv"]
-
-
-def _to_pod_function(found: Any) -> PodFunction | None:
-    if not is_aiohttp_application(found) and accepts_arguments(found, 1):
+def _to_pod_function(found: Any, interface: str) -> PodFunction | None:
+    guess = guess_interface(found)
+    if interface == "auto":
+        if guess == "coroutine":
+            return partial(_run_guessed_function, found)
+        interface = guess
+    elif interface != guess:
+        count = _ARGUMENT_COUNTS.get(interface)
+        if (
+            count is None
+            or not accepts_arguments(found, count)
+            or (not guess and accepts_arguments(found, 0))
+        ):
+            return None
+    if interface == "coroutine":
         function: PodFunction = found
         return function
-    if is_aiohttp_application(found) or accepts_arguments(found, 2) or accepts_arguments(found, 3):
-        return partial(_serve_application, found)
-    return None
+    return partial(_serve_application, adapt_application(found, interface)) if interface else None
 
 
-async def _run_result(result: object, pod: PodProgram) -> object:
+async def _run_guessed_function(function: Any, pod: PodProgram) -> object:
+    try:
+        started = function(pod)
+        result = await started if inspect.isawaitable(started) else None
+    except Exception as error:
+        if not inspect.iscoroutinefunction(function) or accepts_arguments(function, 2):
+            error.add_note(_GUESS_NOTE)
+        raise
+    if not inspect.isawaitable(started):
+        sys.stderr.write(
+            f"Error: {function!r} is not a coroutine function: define it with async def. {_GUESS_NOTE}\n"
+        )
+        return 1
+    if guess_interface(result) in ("wsgi", "asgi", "aiohttp"):
+        sys.stderr.write(f"Error: {function!r} has returned an application. {_GUESS_NOTE}\n")
+        return 1
+    return result
+
+
+async def _run_result(result: object, interface: str, pod: PodProgram) -> object:
     """Takes what a factory or a main function has returned."""
     is_async = inspect.iscoroutine(result)
     if inspect.iscoroutine(result):
         result = await result
-    if (function := _to_pod_function(result)) is not None:
+    if (function := _to_pod_function(result, interface)) is not None:
         return await function(pod)
+    if interface != "auto":
+        sys.stderr.write(
+            f"Error: the factory has returned {result!r}, which does not fit the interface {interface}\n"
+        )
+        return 1
     if is_async or result is None:
         return result
     if isinstance(result, int):

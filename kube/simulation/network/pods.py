@@ -17,7 +17,7 @@ from kube.cri.probes import Streams
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.network import Backend, PodNetwork
-from kube.cri.programs.rules import ImageRule
+from kube.cri.programs.rules import ImageRule, split_app
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.kubelet.containers.network import kernel_hostname
 from kube.sdk.programs.entry_point import load_entry_point
@@ -34,13 +34,13 @@ def _run_application(rule: ImageRule, pod: PodProgram) -> Awaitable[object]:
     loop: Any = asyncio.get_running_loop()
     usage = loop.network.rule_usage
     usage.imported.add(rule.image)
-    module = rule.app.rpartition(":")[0]
+    module = split_app(rule.app)[0]
     directory = Path(rule.directory).absolute()
     variables = {name: value for name, value in pod.environment.items() if value != pod.name}
     attempt = partial(ImportAttempt, (str(directory), rule.app), variables)
     loop.isolate_modules([module, *pod.args], directory)
     try:
-        function = load_entry_point(rule.app)
+        function = load_entry_point(rule.app, rule.interface)
     except SourceError as error:
         # If the module's own code has raised, the container only crashes, and a restart may succeed.
         cause = error.__cause__
@@ -63,6 +63,7 @@ def _build_rule_error(rule: ImageRule, problem: str) -> SourceError:
 
 class VirtualPodNetwork(PodNetwork):
     host = ANY_ADDRESS
+    is_virtual = True
 
     def __init__(
         self,
@@ -108,6 +109,11 @@ class VirtualPodNetwork(PodNetwork):
         if rule.host_image:
             error = self._stack.findings.refuse(
                 f"the host image {rule.image}", f"leave out hostImage, or {REAL_TIME_ADVICE}"
+            )
+            raise RuntimeServiceError(str(error))
+        if rule.mounts or rule.working_dir:
+            error = self._stack.findings.refuse(
+                f"mounts or workingDir in the rule for {rule.image}", f"use directory, or {REAL_TIME_ADVICE}"
             )
             raise RuntimeServiceError(str(error))
         if not Path(rule.directory).is_dir():

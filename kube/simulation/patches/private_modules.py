@@ -9,7 +9,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
 
-from kube.base.sources import build_module_name
+from kube.base.sources import build_module_name, find_import_name
 
 
 class PrivateModules:
@@ -53,7 +53,8 @@ def _find_application_packages(place: str, directory: Path) -> set[str]:
     file = directory / Path(place).expanduser()
     if file.is_file():
         package = build_module_name(file)
-        locations = [str(file)]
+        root, parts = find_import_name(file)
+        locations = [str(file), str(root / parts[0])]
     else:
         package = place.partition(".")[0]
         spec = PathFinder.find_spec(package, [str(directory), *sys.path])

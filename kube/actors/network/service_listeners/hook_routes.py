@@ -1,17 +1,20 @@
 """Cluster DNS and routing for Python processes, whose hook asks at each lookup and connection."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from ipaddress import ip_network
 from typing import Final
 
+from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
 from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
+from kube.actors.network.service_listeners.variables import to_service_port
 from kube.actors.network.service_listeners.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache
-from kube.cri.programs.network import Address, HostRecord, to_pod_port
+from kube.cri.programs.listening_sockets import select_listening
+from kube.cri.programs.network import Address, Backend, HostRecord, to_pod_port
 from kube.cri.programs.ports import LOOPBACK, find_bind_error
 from kube.cri.programs.running import ProgramPod
 
@@ -21,7 +24,16 @@ _MAX_REMEMBERED: Final = 4096
 class HookRoutes:
     """The view must be synced. ``PodNetwork`` describes the methods."""
 
-    def __init__(self, view: ClusterView, listeners: Listeners, resolver: Resolver) -> None:
+    def __init__(
+        self,
+        view: ClusterView,
+        listeners: Listeners,
+        resolver: Resolver,
+        find_backend: Callable[[ProgramPod, int], Awaitable[Backend | None]],
+        real_nodes: RealNodeNetworkAccess,
+    ) -> None:
+        self._find_backend = find_backend
+        self._real_nodes = real_nodes
         self._view = view
         self._listeners = listeners
         self._resolver = resolver
@@ -67,15 +79,33 @@ class HookRoutes:
             return None
         if is_pod_ip or self._view.routes.find_route(name, port).error:
             port = self._undo_rewriting(pod, name, port)
-        await self._wait_once((name, port), lambda: self._view.routes.find_route(name, port).endpoints)
         key = ListenerKey(name, port, pod.uid, ends_with_server=is_pod_ip)
-        route = self._view.routes.find_route(name, port)
-        if not route.endpoints:
-            self._log_refusal(key, route)
+        if not await self.has_server(key):
             return None
         listener = self._listeners.ensure(pod, key)
         listener.is_used = True
         return listener.address
+
+    async def has_server(self, key: ListenerKey) -> bool:
+        """A listener accepts every connection, which would end a loop that waits for a database."""
+        name, port = key.name, key.port
+        await self._wait_once((name, port), lambda: self._view.routes.find_route(name, port).endpoints)
+        route = self._view.routes.find_route(name, port)
+        for endpoint in route.endpoints:
+            if await self._may_listen(*endpoint):
+                return True
+        self._log_refusal(key, route)
+        return False
+
+    async def _may_listen(self, ip: str, port: int) -> bool:
+        pods = tuple(self._view.programs_by_ip.get(ip, ()))
+        if not pods:
+            return bool(self._real_nodes.running_node_ips())
+        for pod in pods:
+            backend = await self._find_backend(pod, port)
+            if backend is not None and (backend.program is None or select_listening([backend.address])):
+                return True
+        return False
 
     def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:
         if host != LOOPBACK or port in (*pod.declared_ports, *pod.target_ports):
@@ -99,6 +129,7 @@ class HookRoutes:
         listener = self._listeners.by_address.get((LOOPBACK, port))
         if listener is not None and Peer.from_program(pod) in listener.clients:
             return listener.key.port
+        port = to_service_port(self._listeners, pod, port)
         for each in (pod, *self._view.programs_by_ip.get(name, ())):
             port = to_pod_port(each, port)
         return port

@@ -11,6 +11,7 @@ from kube.actors.network.service_listeners.listeners import ListenerKey, Listene
 from kube.actors.network.service_listeners.lookups import Resolver
 from kube.actors.network.service_listeners.peers import PeerLinks
 from kube.actors.network.service_listeners.relay import Relay
+from kube.actors.network.service_listeners.variables import build_variable_key
 from kube.actors.network.service_listeners.view import KINDS, ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN
 from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
@@ -74,7 +75,9 @@ class LoopbackServiceNetwork(PodNetwork):
             self._view, relay.forward, system.rng.fork("service listeners"), self._tasks
         )
         self._resolver = Resolver(self._view, self._listeners, get_api_url)
-        self._hook_routes = HookRoutes(self._view, self._listeners, self._resolver)
+        self._hook_routes = HookRoutes(
+            self._view, self._listeners, self._resolver, self.find_backend, nodes.real
+        )
         self._peers = PeerLinks(
             self._view, self._listeners, self._resolver, self._fixed_ports, self.faults.check
         )
@@ -132,10 +135,17 @@ class LoopbackServiceNetwork(PodNetwork):
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
         self.ensure_watching()
         self._view.expect_service(pod.namespace, service.metadata.name)
-        key = ListenerKey(f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}", port, pod.uid)
+        name = f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}"
+        key = build_variable_key(name, port, pod.uid)
         if key not in self._listeners.by_key and len(self._listeners.by_key) >= SHARING_THRESHOLD:
             key = key._replace(owner=None)
-        return self._listeners.ensure(pod, key).address
+        return self._listeners.ensure(pod, key, (key.alias_ip or LOOPBACK, 0)).address
+
+    def is_own_listener(self, address: Address) -> bool:
+        return address in self._listeners.by_address
+
+    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:
+        return self._peers.list_unserved_addresses(pod)
 
     def find_host_port(self, service: Service, port: int) -> int | None:
         """Returns the port that ``Cluster.address`` has opened for a Service's port, if any."""
@@ -176,6 +186,13 @@ class LoopbackServiceNetwork(PodNetwork):
 
     def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:
         return self._peers.relay_direct_link(pod, ip, port)
+
+    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:
+        return self._peers.find_linked_name(pod, ip)
+
+    async def would_reset(self, address: Address) -> bool:
+        listener = self._listeners.by_address.get(address)
+        return listener is not None and not await self._hook_routes.has_server(listener.key)
 
     def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:
         return self._hook_routes.find_missed_service(pod, host, port)

@@ -9,6 +9,7 @@ from typing import Final
 from kube.actors.network.service_listeners.faults import Flow
 from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
+from kube.actors.network.service_listeners.variables import list_variable_listeners, to_service_port
 from kube.actors.network.service_listeners.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN
 from kube.api.types.core_v1 import ServicePort
@@ -69,6 +70,19 @@ class PeerLinks:
                 return key.name
         return ""
 
+    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:
+        listeners = () if ip == LOOPBACK else list_variable_listeners(self._listeners, pod)
+        return next((each.key.name for each in listeners if each.address[0] == ip), "")
+
+    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:
+        return {
+            (each.address[0], each.key.port): each.key.name.partition(".")[0]
+            for each in list_variable_listeners(self._listeners, pod)
+            if not self._is_served_at_own_port(
+                each.key.name, each.key.port, self._fixed_ports.get(each.key.port)
+            )
+        }
+
     def list_direct_flows(self) -> tuple[Flow, ...]:
         flows = []
         for key, clients in self._direct_clients.items():
@@ -100,6 +114,8 @@ class PeerLinks:
         qualified = routes.look_up(name, pod.namespace)
         if qualified is None:
             raise LookupError("cluster DNS has no such name")
+        if routes.find_route(qualified, port).error:  # as in db:$(DB_SERVICE_PORT)
+            port = to_service_port(self._listeners, pod, port)
         if routes.find_route(qualified, port).error:
             raise LookupError("the Service has no such TCP port")
         return self._resolver.find_address(pod, pod.namespace, name, port)
@@ -153,12 +169,10 @@ class PeerLinks:
 
     def _listen_on_variable_ports(self, pod: ProgramPod, name: str, ip: str) -> None:
         """A program may combine the address with ``NAME_SERVICE_PORT``. Raises OSError."""
-        client = Peer.from_program(pod)
-        for key, listener in tuple(self._listeners.by_key.items()):
+        for listener in list_variable_listeners(self._listeners, pod):
             address = ip, listener.address[1]
-            is_variable = key == ListenerKey(name, key.port, key.owner) and client in listener.clients
-            if is_variable and address not in self._listeners.by_address:
-                self._listeners.ensure(pod, key._replace(alias_ip=ip), address)
+            if listener.key.name == name and address not in self._listeners.by_address:
+                self._listeners.ensure(pod, listener.key._replace(alias_ip=ip), address)
 
     def _is_taken(self, ip: str, port: int) -> bool:
         if port in self._fixed_ports or (ip, port) in self._listeners.by_address:

@@ -16,7 +16,7 @@ from _socket import (
 )
 from _socket import socket as native_socket
 
-from .node import LOCAL_HOSTS, Node
+from .node import Node
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -75,8 +75,8 @@ def _build_socket_methods(node: Node) -> dict[str, object]:
     def bind(sock: Any, address: Any) -> None:
         native_socket.bind(sock, translate(node.bind, sock, address))
         is_tcp = _get_family(sock) in (AF_INET, AF_INET6) and _get_type(sock) == SOCK_STREAM
-        if is_tcp and address[1] == 0 and address[0] not in LOCAL_HOSTS:
-            node.ask("add_port", sock.getsockname()[1])
+        if is_tcp and address[1] == 0:
+            node.ask("add_port", sock.getsockname()[1], str(address[0]))
 
     return {"connect": connect, "connect_ex": connect_ex, "sendto": sendto, "bind": bind}
 

@@ -1,8 +1,10 @@
 """Gives a pod's program the address of the API server and the pod's credentials. Functions raise OSError."""
 
 import json
+import os
 import sys
 from base64 import b64encode
+from collections.abc import Sequence
 from pathlib import Path
 
 from kube.cri.interface import ContainerConfig
@@ -36,14 +38,27 @@ def write_kubeconfig(
     }
 
 
-def build_launcher_prefix(container: ContainerConfig, folder: Path) -> list[str]:
-    """Returns the words before a command that start it through the ``launcher``, where that is possible."""
-    account = _find_service_account_dir(container) or ""
+def build_launcher_command() -> list[str]:
+    """Returns an empty list where the ``launcher`` can't run."""
     if sys.platform == "linux" and can_run_scripts():
-        empty = folder / f"{container.name}.run"
-        empty.mkdir(exist_ok=True)
-        return [sys.executable, "-I", "-S", launcher.__file__, str(empty), account]
+        return [sys.executable, "-I", "-S", launcher.__file__]
     return []
+
+
+def build_launcher_prefix(
+    container: ContainerConfig, folder: Path, mounts: Sequence[str] = (), directory: str = ""
+) -> list[str]:
+    """Returns the words before a command that start it through the ``launcher``, where that is possible.
+    Without ``mounts``, it gets only the service account.
+    """
+    command = build_launcher_command()
+    if not command:
+        return []
+    if not mounts and (account := _find_service_account_dir(container)):
+        mounts = account, os.path.realpath(launcher.ACCOUNT_PATH), "ro"
+    empty = folder.absolute() / f"{container.name}.run"
+    empty.mkdir(exist_ok=True)
+    return [*command, "run", str(empty), directory, *mounts, "--"]
 
 
 def _find_service_account_dir(container: ContainerConfig) -> str | None:

@@ -22,6 +22,8 @@ class HookSession:
         self._program = program
         self._output = output
         self._warnings: dict[str, None] = {}
+        self._chosen_ports: set[int] = set()
+        """The ports that the kernel has chosen for this container's sockets."""
         self.hostname = LOOPBACK
         self._full_name = LOOPBACK
         if pod.spec is not None:
@@ -70,11 +72,16 @@ class HookSession:
         return await self._network.route_connection(self._pod, target, port)
 
     async def _route_on_host(self, host: str, port: int) -> Address | None:
-        if name := self._network.relay_direct_link(self._pod, host, port):
-            return await self._network.route_connection(self._pod, name, port)
-        if host not in _LOCAL_HOSTS:
-            return host, port
-        own_port = self._network.find_own_port(self._pod, port)
+        network, pod = self._network, self._pod
+        if network.is_own_listener((host, port)) and not (host == LOOPBACK and port in pod.host_ports):
+            return None if await network.would_reset((host, port)) else (host, port)
+        if name := network.relay_direct_link(pod, host, port) or network.find_linked_name(pod, host):
+            return await network.route_connection(pod, name, port)
+        own_port = network.find_own_port(pod, port)
+        if own_port == port and port in pod.declared_ports and network.get_port_holder(port) is not pod:
+            # Until the pod's server listens, the port must not lead to the machine's own.
+            backend = await network.find_backend(pod, port)
+            return None if backend is None else backend.address
         if own_port == port and (service := self._network.find_missed_service(self._pod, host, port)):
             variable = f"{service.upper().replace('-', '_')}_SERVICE"
             self._warn(
@@ -84,13 +91,17 @@ class HookSession:
         return host, own_port
 
     async def bind(self, host: str, port: int, is_tcp: bool) -> Address:
-        if is_tcp and port:
+        if is_tcp and port in self._chosen_ports:  # the server wants the same port on a further address
+            await self.add_port(port, host)
+        elif is_tcp and port:
             port = self._network.choose_server_port(self._pod, self._program, port)
         return LOOPBACK if host in self._own_hosts else host, port
 
-    async def add_port(self, port: int) -> None:
+    async def add_port(self, port: int, host: str = "") -> None:
         """Records a port that the kernel has chosen. Outside Linux, the node can't see who listens on it."""
-        self._program.fixed_ports.add(port)
+        self._chosen_ports.add(port)
+        if host not in (LOOPBACK, "::1", "localhost"):
+            self._program.fixed_ports.add(port)
 
     async def report(self, package: str) -> None:
         self._warn(

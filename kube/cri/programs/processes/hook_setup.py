@@ -30,7 +30,8 @@ def has_hook(rule: ImageRule) -> bool:
 def build_hook_variable(key: str, hostname: str, mounts: Iterable[Mount]) -> dict[str, str]:
     fields = [key, hostname]
     for mount in mounts:
-        if mount.readonly and "\t" not in mount.container_path + mount.host_path:
+        is_elsewhere = mount.host_path != mount.container_path
+        if mount.readonly and is_elsewhere and "\t" not in mount.container_path + mount.host_path:
             fields += (mount.container_path, mount.host_path)
     return {HOOK_VARIABLE: "\t".join(fields)}
 
@@ -68,7 +69,7 @@ def describe_remedy() -> str:
 
 def describe_unadapted(programs: str) -> str:
     return (
-        f"Service names, ports and mount paths in the code or files of {programs} are not adapted to this host, "
+        f"Service names and ports in the code or files of {programs} are not adapted to this host, "
         f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
     )
 

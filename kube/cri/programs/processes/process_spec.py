@@ -2,16 +2,17 @@
 
 import os
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
+from pathlib import Path
 
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import entry_points
-from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes import hook_setup
+from kube.cri.programs.processes.mount_plan import MountPlan
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path
 from kube.cri.programs.rules import ImageRule
 
 
@@ -30,24 +31,25 @@ class ProcessSpec:
         host_port: Callable[[int], int],
         peers: PeerDirectory,
         node_variables: Mapping[str, str],
+        mounts: MountPlan,
     ) -> None:
+        self.mounts = mounts
         self._rule = rule
         self._container = container
         self._ports = ports
         self._host_port = host_port
         self._peer_directory = peers
         self._peers = PeerFinder(peers)
-        folders = {mount.container_path: mount.host_path for mount in container.mounts}
+        folders = {mount.container_path: mount.host_path for mount in reversed(mounts.visible)}
         self._rewriter = PortAndPathRewriter(ports, host_port, folders, self._peers)
-        # Only an image's entry point has the paths of a container. A plain command has those of the host.
+        # Only an image's entry point has the paths of volumes. A plain command has those of the host.
+        self._rule_folders = {path: folders[path] for path in rule.mounts}
         self._rule_rewriter = PortAndPathRewriter(
-            ports, host_port, folders if rule.host_image else {}, self._peers
+            ports, host_port, folders if rule.host_image else self._rule_folders, self._peers
         )
         self._rewritten: list[str] = []
-        self.directory = rule.directory
-        if rule.host_image and container.working_dir:
-            with suppress(KeyError):  # the pod's Event says that it has no effect
-                self.directory = str(MountedPaths(container).resolve(container.working_dir))
+        self.directory = self._ensure_directory()
+        """The working directory, as the container's processes see it."""
         self.environment = self._build_environment(node_variables)
         self.command = self._build_command()
         self.unknown_hosts = frozenset(self._peers.unknown)
@@ -55,7 +57,22 @@ class ProcessSpec:
         """Whether the main process is known to load the hook. Python children of other programs load it too."""
         if hook_setup.HOOK_VARIABLE in node_variables:
             self.environment["PYTHONPATH"] = hook_setup.build_python_path(self.environment)
-            self.is_hooked = hook_setup.is_python_command(self.command)
+            self.is_hooked = hook_setup.is_python_command([mounts.locate(self.command[0]), *self.command[1:]])
+
+    def _ensure_directory(self) -> str:
+        rule = self._rule
+        for path in filter(None, (choose_working_dir(rule, self._container), rule.working_dir)):
+            if source := find_host_path(path, self.mounts.sources):
+                Path(source).mkdir(parents=True, exist_ok=True)
+                return find_host_path(path, self.mounts.visible) or source
+        if rule.working_dir and not (
+            Path(rule.working_dir).is_dir() or self.mounts.has_mount_below(rule.working_dir)
+        ):
+            raise RuntimeServiceError(
+                f"the workingDir {rule.working_dir} of the rule for {rule.image} does not exist: "
+                "mount a volume there, or add it to the rule's mounts"
+            )
+        return rule.working_dir or rule.directory
 
     @property
     def asks_for_ports(self) -> bool:
@@ -77,7 +94,9 @@ class ProcessSpec:
         of_rule = entry_points.build_rule_environment(
             rule, self._container, self._references, self._choose_variable_port
         )
-        return entry_points.build_base_environment(rule, os.environ) | own | of_rule
+        of_rule = PortAndPathRewriter((), int, self._rule_folders).rewrite_environment(of_rule)
+        base = self.mounts.build_variables() | entry_points.build_base_environment(rule, os.environ)
+        return base | own | of_rule
 
     def _choose_variable_port(self, port: int) -> int:
         """A server's image also runs its clients. ``PGPORT: $(POD_PORT_5432)`` must not misdirect ``psql -h db``."""
@@ -117,18 +136,19 @@ class ProcessSpec:
             raise RuntimeServiceError(
                 f"no command specified: give the container a command, or add one to the rule for {rule.image}"
             )
-        return resolve_command(own, of_pod, self.environment, self.directory)
+        return resolve_command(own, of_pod, self.environment, self.directory, self.mounts.locate)
 
     def _adapt_rule_command(self) -> list[str]:
         words = self._rule.argv
         expand = partial(entry_points.expand_references, variables=self._references, port=self._host_port)
         arguments = self._rule_rewriter.rewrite_arguments(words[1:])
-        return [*words[:1], *map(expand, arguments)]
+        program = PortAndPathRewriter((), int, self._rule_folders).rewrite_arguments(words[:1])
+        return [*program, *map(expand, arguments)]
 
     def build_exec_command(self, words: Sequence[str], host_port: Callable[[int], int]) -> list[str]:
         """Adapts the command of a probe or a hook. ``host_port`` must not move a port that is already in use."""
         adapted = self._rewriter.with_port(host_port).rewrite_arguments(words)
-        return resolve_command((), adapted, self.environment, self.directory)
+        return resolve_command((), adapted, self.environment, self.directory, self.mounts.locate)
 
     def describe_rewriting(self) -> tuple[str, bool]:
         """Returns the message of the pod's Event, and whether it is a warning. Values may be secret, so it has none."""
@@ -148,11 +168,15 @@ class ProcessSpec:
 
 
 def resolve_command(
-    own: Sequence[str], of_pod: Sequence[str], variables: Mapping[str, str], directory: str
+    own: Sequence[str],
+    of_pod: Sequence[str],
+    variables: Mapping[str, str],
+    directory: str,
+    locate: Callable[[str], str] = str,
 ) -> list[str]:
     """Joins a rule's words and a pod's, and finds the program. Raises RuntimeServiceError."""
     name, *arguments = *own, *of_pod
-    program = entry_points.find_executable(name, variables, directory)
+    program = entry_points.find_executable(name, variables, directory, locate)
     # Windows runs a batch file through cmd.exe, for which arguments can't be quoted safely.
     for argument in of_pod if program.lower().endswith((".bat", ".cmd")) else ():
         if any(each in argument for each in '"%!&<>^|\r\n'):

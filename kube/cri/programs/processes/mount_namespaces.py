@@ -1,0 +1,55 @@
+"""Runs the ``launcher`` for its two other tasks: to try whether it may mount, and to mount restored volumes again."""
+
+import asyncio
+import subprocess
+import sys
+from pathlib import Path
+
+from kube.base.process.child import communicate_or_kill, start_process
+from kube.cri.interface import ContainerConfig, RuntimeServiceError
+from kube.cri.programs.processes.api_access import build_launcher_command
+from kube.cri.programs.processes.mount_plan import MountPlan, list_volumes
+from kube.cri.programs.rules import ImageRule
+
+
+class MountPlanner:
+    def __init__(self) -> None:
+        self._obstacle: str | None = None
+        self._trying = asyncio.Lock()
+
+    async def plan(self, rule: ImageRule, container: ContainerConfig, pod_dir: Path) -> MountPlan:
+        """The first container with a volume tries a mount, because the result decides its arguments. Raises OSError."""
+        if not rule.mount_volumes:
+            return MountPlan(rule, container, "the rule has mountVolumes: false")
+        if rule.mounts or list_volumes(container):
+            async with self._trying:
+                if self._obstacle is None:
+                    self._obstacle = await _find_obstacle(pod_dir)
+        return MountPlan(rule, container, self._obstacle or "")
+
+
+async def _find_obstacle(pod_dir: Path) -> str:
+    if not build_launcher_command():
+        return "a packaged application can't mount" if getattr(sys, "frozen", False) else "that needs Linux"
+    if error := await _run_launcher("try", str(pod_dir)):
+        return f"this machine denies mount namespaces ({error}): see kube doctor"
+    return ""
+
+
+async def remount(plan: MountPlan, pid: int) -> bool:
+    """A bind mount keeps showing a deleted directory, even if its path exists again. Returns whether all are current."""
+    try:
+        return not await _run_launcher("remount", str(pid), *plan.prepare_arguments())
+    except (OSError, RuntimeServiceError):
+        return False
+
+
+async def _run_launcher(*arguments: str) -> str:
+    """Returns its error message, or an empty string."""
+    process = await start_process(
+        *build_launcher_command(), *arguments, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE
+    )
+    _, errors = await communicate_or_kill(process)
+    if not process.returncode:
+        return ""
+    return errors.decode(errors="replace").strip() or f"exit code {process.returncode}"
