@@ -19,6 +19,7 @@ TESTS = (
     "tests/cri/oci/test_host_images.py::test_a_pod_with_a_host_image_is_a_container[process]",
     "tests/cri/oci/test_host_images.py::test_a_mounted_file_keeps_its_name_for_a_program[process]",
     "tests/cri/process/test_volumes.py",
+    "tests/cri/programs/test_mounts.py",
     "tests/cri/test_images.py::test_images_are_the_same_in_a_user_namespace",
     "tests/actors/node/container_node/test_host.py::test_every_user_of_a_pod_can_use_its_volumes",
 )

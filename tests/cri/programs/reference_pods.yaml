@@ -149,7 +149,7 @@ grace-period:
 container-name: {args: [container], sees: [""], embedded: [main]}
 process-environment: {args: [process_env OWN], env: [{name: OWN, value: a}], sees: [a], embedded: [], process: [a]}
 outside-of-volumes: {args: [write /dev/shm/a text], sees: [], embedded: [KeyError]}
-service-without-endpoints: {args: [call empty 80], sees: [ConnectionRefusedError], embedded: [ConnectionResetError]}
+service-without-endpoints: {args: [call empty 80], sees: [ConnectionRefusedError], embedded: [ConnectionResetError], process: [ConnectionRefusedError]}
 nested-mount:
   args: [read /journal/inner/a, ls /journal]
   volumeMounts: [{name: v, mountPath: /journal/inner}]

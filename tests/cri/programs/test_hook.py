@@ -11,6 +11,7 @@ import pytest
 import pytest_asyncio
 
 from kube import Cluster
+from kube.cri.programs.listeners import can_list_listeners
 from kube.cri.programs.ports import PortPool
 from tests.cri.programs.workloads import (
     ask_name,
@@ -84,7 +85,7 @@ async def cluster(shared_dir):
         build_pod(spec={"hostname": "web-0", "subdomain": "all"}),
         build_pod("client", image="python", volumeMounts=mounts, spec={"volumes": volumes}),
     ]
-    image = {"host_image": True, "command": IDLE, "directory": shared_dir}
+    image = {"host_image": True, "command": IDLE, "directory": shared_dir, "mountVolumes": False}
     programs = {
         "web": greet_and_echo,
         "python": image,
@@ -284,9 +285,79 @@ async def test_udp_to_a_service_fails_and_is_named(cluster):
     await wait_for_message(cluster.client, "client", "only TCP")
 
 
-async def test_a_services_host_variable_with_a_port_from_the_code_is_named(cluster, ports):
+async def test_a_services_host_variable_with_a_port_from_the_code_works_or_is_named(cluster, ports):
     port = ports.allocate()
     await cluster.client.apply(build_service("cache", ports=[{"port": port, "targetPort": 8080}]))
     await cluster.client.apply(build_pod("mixed", image="python"))
-    await run(cluster, f"assert fails(OSError, ask, os.environ['CACHE_SERVICE_HOST'], {port})", "mixed")
-    await wait_for_message(cluster.client, "mixed", "CACHE_SERVICE_HOST works only with CACHE_SERVICE_PORT")
+    if can_list_listeners():
+        with socket.create_server(("127.0.0.1", port)):
+            assert (
+                await run(cluster, f"print(ask(os.environ['CACHE_SERVICE_HOST'], {port}, 60))", "mixed")
+                == "web"
+            )
+    else:
+        await run(cluster, f"assert fails(OSError, ask, os.environ['CACHE_SERVICE_HOST'], {port})", "mixed")
+        await wait_for_message(
+            cluster.client, "mixed", "CACHE_SERVICE_HOST works only with CACHE_SERVICE_PORT"
+        )
+
+
+async def test_a_name_with_the_port_of_its_variable_is_rewritten(cluster):
+    env = [{"name": "PEER", "value": "web:$(WEB_SERVICE_PORT)"}]
+    await cluster.client.apply(build_pod("proxy", image="off", env=env))
+    code = "host, port = os.environ['PEER'].split(':'); assert host != 'web'; print(ask(host, port))"
+    assert await run(cluster, code, "proxy") == "web"
+
+
+async def test_a_declared_port_never_leads_to_the_hosts_server_unannounced(cluster):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        await cluster.client.apply(build_pod("twin", image="python", ports=[{"containerPort": port}]))
+        await run(cluster, f"assert fails(ConnectionRefusedError, ask, '127.0.0.1', {port}, 60)", "twin")
+        await wait_for_message(
+            cluster.client, "twin", f"Another program on this machine listens on the port {port}"
+        )
+
+
+async def test_a_server_of_the_host_behind_a_services_variable_is_announced(cluster, ports):
+    port = ports.allocate()
+    await cluster.client.apply(build_service("store", ports=[{"port": port, "targetPort": 8080}]))
+    await cluster.client.apply(build_pod("first", image="off"))
+    ip = await run(cluster, "print(os.environ['STORE_SERVICE_HOST'])", "first")
+    with socket.create_server((ip, port)):
+        await cluster.client.apply(build_pod("second", image="off"))
+        await wait_for_message(cluster.client, "second", f"connects to $STORE_SERVICE_HOST:{port}")
+    assert not await cluster.client.list(
+        "events", field_selector="reason=OtherServer,involvedObject.name=first"
+    )
+
+
+async def test_a_connection_is_refused_while_a_ready_pod_does_not_listen(cluster):
+    env = [{"name": "PORT", "value": "8080"}, {"name": "PEER", "value": "slow:80"}]
+    await cluster.client.apply(build_service("slow", selector={"app": "slow"}))
+    await cluster.client.apply(build_pod("slow", image="python", env=env))
+    await cluster.client.wait_for(
+        "endpoints", "slow", lambda found: any(each.addresses for each in found.subsets)
+    )
+    code = """
+        get = os.environ.get
+        addresses = ("slow", 80), tuple(get("PEER").split(":")), (get("SLOW_SERVICE_HOST"), get("SLOW_SERVICE_PORT"))
+        assert all(fails(ConnectionRefusedError, socket.create_connection, each) for each in addresses)
+        with socket.create_server(("127.0.0.1", 8080)):
+            for each in addresses:
+                socket.create_connection(each).close()
+    """
+    await run(cluster, code, "slow")
+
+
+async def test_a_port_that_the_kernel_chose_is_not_moved_when_it_is_bound_again(cluster):
+    code = """
+        server = socket.create_server(("127.0.0.1", 0))
+        assert fails(OSError, socket.socket().bind, server.getsockname())
+        socket.create_connection(server.getsockname()).close()
+    """
+    await run(cluster, code)
+
+
+async def test_the_hooks_code_has_no_file_that_coverage_would_count(cluster):
+    assert (await run(cluster, "print(socket.socket.connect.__code__.co_filename)")).startswith("<")

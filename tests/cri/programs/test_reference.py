@@ -118,9 +118,9 @@ async def test_coroutines_differ_only_where_an_event_or_the_guide_says_so():
 
 @pytest.mark.long
 async def test_processes_differ_from_containers_no_more_than_coroutines_do():
-    async with Cluster(
-        manifests=SURROUNDINGS, programs={"probe": {"app": f"{probe.__file__}:run", "host_image": True}}
-    ) as cluster:
+    """``test_mounts`` covers the systems that can mount volumes."""
+    rule = {"app": f"{probe.__file__}:run", "host_image": True, "mount_volumes": False}
+    async with Cluster(manifests=SURROUNDINGS, programs={"probe": rule}) as cluster:
         assert await observe_all(cluster.client, 3) == expect("process", "embedded")
 
 

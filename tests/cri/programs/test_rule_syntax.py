@@ -161,3 +161,18 @@ def test_a_python_that_has_kube_actors_keeps_its_import_path(monkeypatch, tag):
 def test_a_rule_without_a_directory_needs_no_access_to_the_working_directory(monkeypatch):
     monkeypatch.setattr(Path, "is_dir", lambda path: path != Path() and os.path.isdir(path))  # noqa: PTH112  # it replaces that method
     check_rules([ImageRule(image="web", command=[sys.executable])], strict=True)
+
+
+@pytest.mark.parametrize(
+    ("fields", "message"),
+    [
+        ({"command": "a", "mounts": {"src": "/app"}}, "mounts of web takes absolute paths"),
+        ({"command": "a", "mount_over": ["/"]}, "mountOver of web takes absolute paths"),
+        ({"command": "a", "working_dir": "/app", "directory": "."}, "two working directories"),
+        ({"command": "a", "interface": "wsgi"}, "has no app"),
+        ({"address": "127.0.0.1:1", "working_dir": "/app"}, "can't have workingDir"),
+    ],
+)
+def test_mounts_and_interfaces_that_cannot_work_are_refused(fields, message):
+    with pytest.raises(ValueError, match=message):
+        ImageRule(image="web", **fields)

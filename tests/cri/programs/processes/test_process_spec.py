@@ -11,6 +11,7 @@ from kube import ImageRule
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.programs.entry_points import build_base_environment, check_references
 from kube.cri.programs.peers import PeerDirectory
+from kube.cri.programs.processes.mount_plan import MountPlan
 from kube.cri.programs.processes.process_spec import ProcessSpec
 
 COMMAND = {"command": [sys.executable, "/data"]}
@@ -23,7 +24,13 @@ def build(fields, **container):
     config = ContainerConfig("main", "web", "", ports=(("", 80),), mounts=mounts, **container)
     rule = ImageRule(image="web", **fields)
     return ProcessSpec(
-        rule, config, ports=[80], host_port=lambda _: 81, peers=PeerDirectory(), node_variables={}
+        rule,
+        config,
+        ports=[80],
+        host_port=lambda _: 81,
+        peers=PeerDirectory(),
+        node_variables={},
+        mounts=MountPlan(rule, config, "no namespaces"),
     )
 
 
@@ -115,7 +122,13 @@ def test_a_host_image_starts_in_a_volume_only_on_request():
     config = ContainerConfig("main", "web", "", mounts=(Mount("/", "/host"),))
     rule = ImageRule(image="web", **IMAGE)
     assert not ProcessSpec(
-        rule, config, ports=[], host_port=int, peers=PeerDirectory(), node_variables={}
+        rule,
+        config,
+        ports=[],
+        host_port=int,
+        peers=PeerDirectory(),
+        node_variables={},
+        mounts=MountPlan(rule, config, "no namespaces"),
     ).directory
 
 
@@ -138,5 +151,13 @@ def test_a_client_in_a_servers_image_keeps_the_default_port_of_its_peer(host, po
     rule = ImageRule(image="db", host_image=True, environment={"PGPORT": "$(POD_PORT_5432)"})
     config = ContainerConfig("main", "db", "", command=(sys.executable, "-h", host))
     peers = PeerDirectory("db".__eq__, lambda *_: ("127.0.0.1", 2), lambda _: "127.0.0.2")
-    spec = ProcessSpec(rule, config, ports=[], host_port=lambda _: 1, peers=peers, node_variables={})
+    spec = ProcessSpec(
+        rule,
+        config,
+        ports=[],
+        host_port=lambda _: 1,
+        peers=peers,
+        node_variables={},
+        mounts=MountPlan(rule, config, "no namespaces"),
+    )
     assert spec.environment["PGPORT"] == port
