@@ -1,5 +1,5 @@
-"""The actor runtime, which knows nothing about Kubernetes. docs/design/actors.md describes it for users.
+"""The actor runtime, which knows nothing about Kubernetes. docs/design/actors.md describes its design.
 
-To understand the code, read `actor`, `behavior` and `mailbox`, then `turns` (how messages are handled) and `cell` (how
-actors start, fail, restart and stop).
+To understand the code, read `behavior` and `mailbox`, then `turns` (how messages are handled), `lifecycle` (when
+actors start and stop), and `cell` and `instance`, which carry that out.
 """

@@ -1,18 +1,10 @@
-"""The ask pattern: messages whose sender waits for a reply."""
+"""The ask pattern, and the tickets by which senders keep track of their messages."""
 
 import asyncio
-from contextvars import ContextVar
-from typing import Any, Final, Generic, Protocol, TypeVar
-
-from kube.actors.runtime.errors import AskCycleError
+from collections.abc import Hashable
+from typing import Any, Generic, TypeVar
 
 R = TypeVar("R")
-
-
-class MailboxAddress(Protocol):
-    """The part of a mailbox's interface that the ask pattern needs."""
-
-    path: str
 
 
 class Request(Generic[R]):
@@ -23,6 +15,27 @@ class Request(Generic[R]):
     __slots__ = ()
 
 
+class Ticket:
+    """Accompanies a message that expects no reply, but may wait for room or be withdrawn."""
+
+    __slots__ = ("future", "is_own", "is_queued", "key", "may_coalesce")
+
+    def __init__(self, *, is_own: bool = False, may_coalesce: bool = True) -> None:
+        self.is_own = is_own
+        """Whether the message belongs to the receiver's current instance, and is dropped when that ends."""
+        self.may_coalesce = may_coalesce
+        self.key: Hashable = None
+        self.is_queued = False
+        """Whether the message is in the mailbox or waits for room."""
+        self.future: asyncio.Future[bool] | None = None
+        """What a blocked sender awaits. The result says whether the message was accepted."""
+
+    def release_sender(self, *, is_accepted: bool = True) -> None:
+        if self.future is not None and not self.future.done():
+            self.future.set_result(is_accepted)
+            self.future = None
+
+
 class Reply(Generic[R]):
     """The pending reply to one message. A handler gets it from `context.defer()` to answer later. Only the
     first answer takes effect.
@@ -30,26 +43,16 @@ class Reply(Generic[R]):
     Answering has no effect if the message was sent with `tell` rather than `ask`.
     """
 
-    __slots__ = ("asker", "deadline", "deferred", "future", "mailbox")
+    __slots__ = ("asker", "deadline", "deferred", "future", "is_queued")
 
-    def __init__(
-        self,
-        mailbox: MailboxAddress,
-        future: "asyncio.Future[R] | None" = None,
-        asker: "Reply[Any] | None" = None,
-    ) -> None:
-        self.mailbox = mailbox
-        """The mailbox of the answering actor. It identifies the actor, because an actor keeps its mailbox
-        across restarts.
-        """
+    def __init__(self, future: "asyncio.Future[R] | None" = None) -> None:
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
-        self.asker = asker
-        """The ``Reply`` that the asking actor still owes to its own caller, if any. Deadlock detection
-        follows these links.
-        """
+        self.asker: Any = None
+        """The `deadlocks.BlockedActor` that waits for this reply, if any."""
         self.deferred = False
-        self.deadline: asyncio.TimerHandle | None = None
+        self.is_queued = False
+        self.deadline: asyncio.TimerHandle
 
     @property
     def wanted(self) -> bool:
@@ -65,25 +68,3 @@ class Reply(Generic[R]):
         """Raise an error in the caller of ``ask``, if it still waits."""
         if self.future is not None and not self.future.done():
             self.future.set_exception(error)
-
-
-HANDLING: Final[ContextVar[Reply[Any] | None]] = ContextVar("kube_actor", default=None)
-"""The reply to the message currently being handled. It is set in handlers, hooks and the tasks they start.
-Code outside of actors sees None.
-"""
-
-
-def create_reply(mailbox: MailboxAddress, future: "asyncio.Future[Any]") -> Reply[Any]:
-    """Creates the ``Reply`` for a new ask.
-
-    Raises AskCycleError if the receiver is itself waiting for the asking actor, directly or through other
-    actors. Only unanswered asks count as waiting.
-    """
-    asker = link = HANDLING.get()
-    paths = [mailbox.path]
-    while link is not None:
-        paths.insert(0, link.mailbox.path)
-        if link.mailbox is mailbox:
-            raise AskCycleError(paths)
-        link = link.asker if link.wanted else None
-    return Reply(mailbox, future, asker)

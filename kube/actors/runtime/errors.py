@@ -1,5 +1,7 @@
 """The errors of the actor runtime."""
 
+from collections.abc import Callable
+
 from kube.base.errors import PicklableError
 
 
@@ -11,6 +13,13 @@ def format_failure(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 
 
+def _describe(error: BaseException, convert: Callable[[object], str] = repr) -> str:
+    try:
+        return convert(error)
+    except Exception:  # noqa: BLE001  # a user's broken __repr__ must not prevent the stop
+        return type(error).__name__
+
+
 class ActorError(PicklableError):
     """The base of all errors of the runtime."""
 
@@ -19,7 +28,9 @@ class ActorStoppedError(ActorError):
     """The receiver is stopped, or stopped before it answered."""
 
     def __init__(self, path: str, failure: BaseException | None = None) -> None:
-        super().__init__(f"{path} is stopped" if failure is None else f"{path} is stopped: {failure}")
+        super().__init__(
+            f"{path} is stopped" if failure is None else f"{path} is stopped: {_describe(failure, str)}"
+        )
 
 
 class ActorFailedError(ActorError):
@@ -38,7 +49,7 @@ class AskTimeoutError(ActorError, TimeoutError):
 
 
 class AskCycleError(ActorError):
-    """The ask would deadlock, because the receiver is waiting for the asking actor."""
+    """Waiting would be a deadlock, because the receiver is waiting for the sender."""
 
     def __init__(self, paths: list[str]) -> None:
         super().__init__(f"ask cycle: {' -> '.join(paths)}")
@@ -63,7 +74,7 @@ class RestartIntensityError(ActorError):
 
     def __init__(self, path: str, restarts: int, period: float, error: BaseException) -> None:
         super().__init__(
-            f"{path} failed more than {restarts} times within {period:g} s, last error: {error!r}"
+            f"{path} failed more than {restarts} times within {period:g} s, last error: {_describe(error)}"
         )
         self.__cause__ = error
 

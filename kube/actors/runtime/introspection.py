@@ -45,6 +45,8 @@ class ActorInfo:
     """The monotonic time of that failure, on the system's clock."""
     requests: int | None = None
     """The API server's reads and writes of objects since its last start. None for all other actors."""
+    coalesced: int = 0
+    """The number of messages that a newer one has replaced, and of ticks that `Context.every` has skipped."""
 
     @property
     def is_alive(self) -> bool:
@@ -71,7 +73,8 @@ _METRICS: Final = (
     ("kube_actor_mailbox_high_water", "high_water", "The most messages that ever waited in one mailbox"),
     ("kube_actor_messages_handled_total", "handled", "Messages handled"),
     ("kube_actor_restarts_total", "restarts", "Restarts after failures"),
-    ("kube_actor_dead_letters_total", "dead_letters", "Messages for actors that had stopped"),
+    ("kube_actor_dead_letters_total", "dead_letters", "Messages that were dropped without being handled"),
+    ("kube_actor_messages_coalesced_total", "coalesced", "Messages that were merged with a queued one"),
     ("kube_actor_slowest_handler_seconds", "slowest", "The longest that one message or batch took"),
 )
 """The name, `ActorInfo` attribute and help text of each metric. Values are aggregated by actor class, to keep
@@ -102,6 +105,10 @@ class ActorMetrics:
         """Adds a stopped actor's statistics to the totals."""
         for attribute, values in self._stopped.items():
             _aggregate_by_actor_class(values, info, attribute)
+
+    def count_dead_letter(self, kind: str) -> None:
+        """Counts a message for an actor that `record_stopped` has recorded."""
+        self._stopped["dead_letters"][kind] += 1
 
     def _collect_samples_by_actor_class(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
         values = dict(self._stopped[attribute])

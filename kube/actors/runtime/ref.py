@@ -4,10 +4,13 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar, overload
 
-from kube.actors.runtime.ask import Reply, Request, create_reply
-from kube.actors.runtime.errors import ActorStoppedError, AskTimeoutError
+from kube.actors.runtime.ask import Reply, Request, Ticket
+from kube.actors.runtime.deadlocks import HANDLING, add_wait, find_blocked_actor, remove_wait, waiting_for
+from kube.actors.runtime.errors import ActorStoppedError, AskTimeoutError, MailboxFullError
 from kube.actors.runtime.mailbox import Mailbox
-from kube.base.durations import Span, to_seconds
+from kube.actors.runtime.timeouts import check_seconds
+from kube.base.concurrency.tasks import wait_for_task
+from kube.base.durations import Span
 
 M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")
@@ -17,8 +20,8 @@ LOOP_STALL_SECONDS: Final = 1.0
 
 
 class Ref(Generic[M_contra]):
-    """A handle for sending messages to one actor, which stays valid across restarts. It belongs to one event
-    loop and is not thread-safe.
+    """A handle for sending messages to one actor, which stays valid across restarts. It never refers to a
+    later actor with the same name. It belongs to one event loop and is not thread-safe.
     """
 
     __slots__ = ("_mailbox", "_stopped", "path", "tell")
@@ -39,10 +42,23 @@ class Ref(Generic[M_contra]):
     async def tell_wait(self, message: M_contra) -> bool:
         """Like `tell`, but waits if the mailbox is full. Blocked senders are served in order.
 
-        Raises ActorStoppedError if the actor stops meanwhile, and MailboxFullError if an actor would wait for
-        room in its own mailbox.
+        Raises ActorStoppedError if the actor stops meanwhile. If the wait would be a deadlock, it raises
+        MailboxFullError for the handler's own mailbox, and AskCycleError for another.
         """
-        return await self._mailbox.put_waiting_for_space(message)
+        mailbox = self._mailbox
+        try:
+            return mailbox.put(message)
+        except MailboxFullError:
+            sender = find_blocked_actor()
+            if sender is not None and sender.mailbox is mailbox:
+                raise
+        ticket = Ticket()
+        ticket.future = asyncio.get_running_loop().create_future()
+        with waiting_for(mailbox, Reply(ticket.future)):
+            mailbox.put_in_line(message, ticket)
+            if not await wait_for_room(mailbox, ticket):
+                raise ActorStoppedError(self.path, mailbox.failure)
+        return True
 
     @overload
     async def ask(self, message: Request[R], *, timeout: Span) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
@@ -55,45 +71,74 @@ class Ref(Generic[M_contra]):
         the queue.
 
         Raises AskTimeoutError, ActorStoppedError, ActorFailedError, AskCycleError, and the actor's
-        `refusals`. If the caller stops waiting before the message is dequeued, the message is skipped.
+        `refusals`. If the caller stops waiting before the message is dequeued, the message is dropped.
         """
-        seconds = to_seconds(timeout, "timeout")
-        mailbox = self._mailbox
-        if mailbox.closed:
-            raise ActorStoppedError(self.path, mailbox.failure)
-        loop = asyncio.get_running_loop()
-        reply = create_reply(mailbox, loop.create_future())
+        seconds = check_seconds(timeout, "timeout")
+        mailbox, loop = self._mailbox, asyncio.get_running_loop()
+        future = loop.create_future()
+        reply = Reply(future)
+        if HANDLING.get() is not None and not mailbox.closed:
+            add_wait(mailbox, reply)
+        reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, self.path, message, seconds)
         try:
-            reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, message, seconds)
-        except TypeError:
-            raise TypeError(f"timeout must be a number of seconds, not {timeout!r}") from None
-        try:
-            mailbox.force_put(message, reply)
-            assert reply.future is not None
-            return await reply.future
+            mailbox.put_in_line(message, reply)
+            return await future
         finally:
             reply.deadline.cancel()
+            if reply.is_queued:
+                future.cancel()
+                mailbox.withdraw(reply)
+            if reply.asker is not None:
+                remove_wait(reply)
 
     async def wait_stopped(self) -> None:
         """Wait until the actor has stopped permanently."""
-        await asyncio.shield(self._stopped)
+        await wait_for_task(self._stopped)
 
     @property
     def depth(self) -> int:
         """The number of queued messages."""
-        return len(self._mailbox.queue)
+        return self._mailbox.depth
 
     def __repr__(self) -> str:
         return f"<Ref {self.path}>"
 
 
-def _on_ask_timeout(reply: Reply[Any], message: object, seconds: float) -> None:
+def get_mailbox(ref: Ref[Any]) -> Mailbox:
+    return ref._mailbox  # noqa: SLF001  # hidden only from users
+
+
+def get_stopped_future(ref: object) -> "asyncio.Future[None]":
+    """Returns the future that is done once the actor has stopped. Raises TypeError for anything but a `Ref`."""
+    if not isinstance(ref, Ref):
+        raise TypeError(f"pass the Ref that spawn, start or lookup returns, not {type(ref).__name__}")
+    return ref._stopped  # noqa: SLF001  # hidden only from users
+
+
+async def wait_for_room(mailbox: Mailbox, ticket: Ticket) -> bool:
+    """Waits while a message is in `Mailbox.senders`, and withdraws it if the wait is cancelled. Returns False
+    if it was dropped meanwhile.
+    """
+    if ticket not in mailbox.senders:
+        return True
+    if ticket.future is None:
+        ticket.future = asyncio.get_running_loop().create_future()
+    try:
+        return await ticket.future
+    except asyncio.CancelledError:
+        if ticket in mailbox.senders:
+            mailbox.withdraw(ticket)
+        raise
+
+
+def _on_ask_timeout(reply: Reply[Any], path: str, message: object, seconds: float) -> None:
     """Fails an ``ask`` call whose reply did not arrive in time. If the event loop was blocked at the
     deadline, the timeout is restarted instead, to give the actor a chance to reply.
     """
     loop = asyncio.get_running_loop()
-    assert reply.deadline is not None
-    if loop.time() - reply.deadline.when() > LOOP_STALL_SECONDS:
-        reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, message, seconds)
+    # For less than half a millisecond, uvloop returns a handle without a time.
+    is_timer = seconds > 0 and hasattr(reply.deadline, "when")
+    if is_timer and loop.time() - reply.deadline.when() > LOOP_STALL_SECONDS:
+        reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, path, message, seconds)
     else:
-        reply.fail(AskTimeoutError(reply.mailbox.path, message, seconds))
+        reply.fail(AskTimeoutError(path, message, seconds))

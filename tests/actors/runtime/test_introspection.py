@@ -104,6 +104,7 @@ async def test_metrics_by_kind_include_stopped_actors(system):
         "kube_actor_mailbox_high_water": 3,
         "kube_actor_messages_handled_total": 6,
         "kube_actor_restarts_total": 0,
-        "kube_actor_dead_letters_total": 0,
+        "kube_actor_dead_letters_total": 1,
+        "kube_actor_messages_coalesced_total": 0,
         "kube_actor_slowest_handler_seconds": 2,
     }

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow, make_mailbox
+from kube.actors.runtime.ref import Ref
 
 
 def key_of(message):
@@ -38,7 +39,7 @@ async def test_a_full_mailbox_refuses_messages_of_senders_that_do_not_wait():
 async def test_waiting_senders_are_served_in_order():
     box = mailbox(1)
     box.put(0)
-    senders = [asyncio.create_task(box.put_waiting_for_space(number)) for number in range(1, 6)]
+    senders = [asyncio.create_task(Ref(box, None).tell_wait(number)) for number in range(1, 6)]
     await asyncio.sleep(0)
     senders[2].cancel()
     await asyncio.sleep(0)
@@ -49,13 +50,13 @@ async def test_waiting_senders_are_served_in_order():
 async def test_closing_fails_waiting_senders_and_counts_lost_messages():
     box = mailbox(1)
     box.put("a")
-    sender = asyncio.create_task(box.put_waiting_for_space("b"))
+    sender = asyncio.create_task(Ref(box, None).tell_wait("b"))
     await asyncio.sleep(0)
     box.close()
     with pytest.raises(ActorStoppedError):
         await sender
     assert box.put("c") is False
-    assert box.dead_letters == 2
+    assert box.dead_letters == 3
     assert len(box.queue) == 0
 
 
@@ -71,8 +72,8 @@ async def test_the_newest_of_a_key_takes_the_place_of_the_older():
 async def test_a_waiting_sender_coalesces_when_it_is_let_in():
     box = mailbox(1, Overflow.COALESCE)
     box.put(("x", 1))
-    first = asyncio.create_task(box.put_waiting_for_space(("y", 1)))
-    second = asyncio.create_task(box.put_waiting_for_space(("z", 1)))
+    first = asyncio.create_task(Ref(box, None).tell_wait(("y", 1)))
+    second = asyncio.create_task(Ref(box, None).tell_wait(("z", 1)))
     await asyncio.sleep(0)
     assert drain(box) == [("x", 1), ("y", 1), ("z", 1)]
     assert await first

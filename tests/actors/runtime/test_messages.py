@@ -257,6 +257,13 @@ async def test_an_ask_has_a_deadline(system, key):
     assert isinstance(raised.value, TimeoutError)
 
 
+@pytest.mark.parametrize("seconds", [0.0004, 0, -5])
+async def test_an_ask_with_no_time_left_ends(system, seconds):
+    ref = await system.start(Server, name="server")
+    with pytest.raises(AskTimeoutError):
+        await asyncio.wait_for(ref.ask(Get("hang"), timeout=seconds), 60)
+
+
 class BlockedLoop(asyncio.SelectorEventLoop):
     """An event loop whose time a test can advance as if the process had stood still."""
 
@@ -395,6 +402,8 @@ async def test_asks_with_the_same_key_are_all_answered(system):
 class Relay(Actor):
     """Passes each request on to the next actor in ``names``."""
 
+    refusals = (AskCycleError,)
+
     def __init__(self, refs):
         self.refs = refs
 
@@ -409,7 +418,22 @@ class RelayByTask(Relay):
         return self.context.answer_later(super().receive(names), name="relay")
 
 
-@pytest.mark.parametrize("kind", [Relay, RelayByTask])
+@pytest.mark.parametrize("names", ["a", "ba", "bcb"])
+async def test_asks_in_a_circle_are_answered_if_no_handler_waits(system, names):
+    refs = {}
+    for name in "abc":
+        refs[name] = system.spawn(lambda: RelayByTask(refs), name=name)
+    assert await refs["a"].ask(names, timeout=60) == "end"
+
+
+async def test_a_circle_through_a_deferred_answer_raises_if_a_handler_waits_for_it(system):
+    refs = {}
+    refs["a"] = system.spawn(lambda: Relay(refs), name="a")
+    refs["b"] = system.spawn(lambda: RelayByTask(refs), name="b")
+    with pytest.raises(AskCycleError):
+        await refs["a"].ask("ba", timeout=60)
+
+
 @pytest.mark.parametrize(
     ("names", "circle"),
     [
@@ -419,11 +443,10 @@ class RelayByTask(Relay):
         ("abca", "/a -> /b -> /c -> /a"),
     ],
 )
-async def test_asks_in_a_circle_raise_at_once(system, kind, names, circle):
+async def test_asks_in_a_circle_raise_at_once(system, names, circle):
     refs = {}
     for name in "abc":
-        refs[name] = system.spawn(lambda: kind(refs), name=name)
-    kind.refusals = (AskCycleError,)
+        refs[name] = system.spawn(lambda: Relay(refs), name=name)
     with pytest.raises(AskCycleError) as raised:
         await refs[names[0]].ask(names[1:], timeout=60)
     assert str(raised.value) == f"ask cycle: {circle}"
@@ -466,7 +489,7 @@ async def test_no_future_is_left_behind_by_asks(system):
         with pytest.raises(AskTimeoutError):
             await ref.ask(Get("hang"), timeout=0.001)
     await settle()
-    assert len(system._root.children.cells["server"].turns._unanswered) == 0
+    assert len(system.components.cells["server"].instance.turns.unanswered) == 0
 
 
 # Causes

@@ -123,8 +123,8 @@ async def family(system, parent, strategy, **options):
 @pytest.mark.parametrize(
     ("strategy", "expected"),
     [
-        (Strategy.ONE_FOR_ONE, ["failure b", "start b"]),
-        (Strategy.REST_FOR_ONE, ["stop c", "failure b", "start b", "start c"]),
+        (Strategy.ONE_FOR_ONE, ["failure b", "start b", "b after"]),
+        (Strategy.REST_FOR_ONE, ["stop c", "failure b", "start b", "b after", "start c"]),
     ],
 )
 async def test_a_failure_restarts_the_actors_of_the_strategy(system, parent, strategy, expected):
@@ -132,7 +132,7 @@ async def test_a_failure_restarts_the_actors_of_the_strategy(system, parent, str
     refs["b"].tell("fail")
     refs["b"].tell("after")
     await settle()
-    assert log == [*expected, "b after"]
+    assert log == expected
     assert [info.restarts for info in system.describe()] == (
         [0, 0, 1, 0] if strategy is Strategy.ONE_FOR_ONE else [0, 0, 1, 1]
     )
@@ -336,7 +336,7 @@ async def test_rest_for_one_begins_again_at_an_earlier_child_that_fails_meanwhil
         await settle()
         refs["a"].tell("fail")
         await settle()
-        assert log == ["stop d", "failure c"] + ["failure a"] * 0
+        assert log == ["stop d", "failure c", "stop b", "failure a"]
         clock.advance(1)
         await settle()
         clock.advance(1)

@@ -57,7 +57,7 @@ async def test_an_actor_does_not_keep_its_cancelled_timers():
         ref = system.spawn(Impatient, name="impatient")
         for _ in range(500):
             await ref.ask("arm", timeout=60)
-        kept = {id(each) for each in gc.get_objects() if type(each) is Timer}
+        kept = {id(each) for each in gc.get_objects() if issubclass(type(each), Timer)}
         assert len(kept.intersection(cancelled)) < 100
 
 
