@@ -121,7 +121,7 @@ class ApiError(PicklableError):
         )
 
 
-ErrorSource = Literal["conversion-webhook", "escalation", "webhook-call", "webhook-denial"]
+ErrorSource = Literal["conversion-webhook", "escalation", "immutable-field", "webhook-call", "webhook-denial"]
 
 
 def with_error_source(error: ApiError, source: ErrorSource) -> ApiError:

@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from kube.api.resources.builtin import EVENT_TTL
 from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
+from kube.base.settings import check_fields
 
 
 class Tuning(Struct, frozen=True, kw_only=True):
@@ -39,6 +40,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "min_request_timeout", "request_timeout", whole=("event_ttl",))
+        check_fields(self)
         for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
             if getattr(self, name) < 0:
                 raise ValueError(f"--{name.replace('_', '-')} can not be negative value")

@@ -27,7 +27,7 @@ class Watch(Generic[T]):
     keeps it empty until all existing objects have been read.
 
     Use ``async with`` to open and close the stream. Otherwise it opens on the first read, and ``aclose``
-    closes it.
+    closes it. A timeout around a read loses no event.
 
     By default, a watch delivers every event for as long as the cluster has the history. It pauses while its
     reader is behind, and resumes after the server has closed the stream or the connection has broken. Iteration
@@ -90,7 +90,11 @@ class Watch(Generic[T]):
         return self._ended
 
     async def __aenter__(self) -> Self:
-        await self.start()
+        try:
+            await self.start()
+        except asyncio.CancelledError:
+            await self.aclose()  # the attempt may go on, and no __aexit__ follows
+            raise
         return self
 
     async def __aexit__(

@@ -19,8 +19,10 @@ from kube.cluster.manifest_changes import (
     describe_item,
     explain_immutable_change,
     is_immutable_change,
+    is_valid_as_new_object,
     merge_definitions,
     warn_of_immutable_change,
+    warn_of_rejected_update,
     warn_of_removed_objects,
 )
 from kube.cluster.start import StartupTaskRunner
@@ -71,8 +73,8 @@ def read_manifests(source: Any) -> list[ManifestItem]:
 class ManifestUpdate:
     """One start's update of the objects.
 
-    ``kubectl`` is the command that reaches this cluster, if it has a user at a terminal. A change to an immutable
-    field is then only a warning, because kubectl needs a running cluster to delete the old object.
+    ``kubectl`` is the command that reaches this cluster, if it has a user at a terminal. A change that the existing
+    object does not allow is then only a warning, because kubectl needs a running cluster to edit or delete it.
     """
 
     def __init__(self, client: Client, record: ManifestRecord, source: Any, *, kubectl: str = "") -> None:
@@ -143,12 +145,17 @@ class ManifestUpdate:
                 await _apply_changed(self._client, self._record, self._items, is_temporary, has_data=has_data)
             except ApiError as error:
                 item = manifests.find_rejected_item(error)
-                if item is None or not await is_immutable_change(self._client, item, error):
+                if item is None or error.code not in (403, 422):
                     raise
-                if not self._kubectl:
-                    error.add_note(explain_immutable_change(item))
+                if await is_immutable_change(self._client, item):
+                    if not self._kubectl:
+                        error.add_note(explain_immutable_change(item))
+                        raise
+                    warn_of_immutable_change(item, error, self._kubectl)
+                elif self._kubectl and await is_valid_as_new_object(self._client, item, error):
+                    warn_of_rejected_update(item, error)
+                else:
                     raise
-                warn_of_immutable_change(item, error, self._kubectl)
                 self._items.remove(item)
             else:
                 self._is_applied = True

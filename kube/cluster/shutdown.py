@@ -2,11 +2,15 @@
 
 import asyncio
 from collections.abc import Collection, Coroutine, Iterable
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
+from math import ceil
 from typing import Any, Final
 
+from kube.actors.node.kubelet import Kubelet
 from kube.actors.node.machine import KubeletNode
+from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod
+from kube.apimachinery.time import to_seconds
 from kube.base.concurrency.host_tasks import STOP_SECONDS
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
@@ -35,8 +39,17 @@ class ProgramShutdown:
         for each in self._graceful_stops:
             each.cancel()
 
-    async def stop_pods(self, nodes: Iterable[KubeletNode]) -> None:
-        """Call this after the kubelets have stopped, because they would restart the containers."""
+    async def stop_nodes(self, system: ActorSystem, nodes: Collection[KubeletNode]) -> None:
+        """Stops the kubelets first, because they would restart the containers, and then the pods."""
+        async with AsyncExitStack() as afterwards:
+            for node in nodes:
+                if node.state is not None:
+                    node.state.pre_stop_hooks.outlives_kubelet = True
+                    afterwards.push_async_callback(node.state.pre_stop_hooks.aclose)
+            afterwards.push_async_callback(self._stop_pods, nodes)
+            await system.stop_all(Kubelet)
+
+    async def _stop_pods(self, nodes: Iterable[KubeletNode]) -> None:
         rules = self._config.image_rules
         if self._config.host_images:
             from kube.cri.programs.rule_syntax import parse_host_images  # noqa: PLC0415  # lazy import: rarely needed
@@ -70,7 +83,7 @@ class ProgramShutdown:
                 if each.name in programs and each.state is ContainerState.RUNNING
             ]
             if running and limit is not None and not self._is_killing:
-                self.waiting[name] = min(pod.spec.termination_grace_period_seconds or 0, limit)
+                self.waiting[name] = min(_compute_remaining_grace(pod, node.clock.now()), limit)
                 stop = tasks.start(
                     ContainerStopper(node).stop_all(pod, status, self.waiting[name]), name=name
                 )
@@ -93,6 +106,13 @@ class ProgramShutdown:
         if self._config.shutdown_grace_period is None:
             return f" Pass shutdown_grace_period to give them more than {STOP_SECONDS:g} s."
         return " Let them exit on SIGTERM, or give them a longer grace period."
+
+
+def _compute_remaining_grace(pod: Pod, now: float) -> float:
+    """A deleted pod keeps its deadline. Its timestamp was rounded down to a second."""
+    if pod.metadata.deletion_timestamp:
+        return max(ceil(to_seconds(pod.metadata.deletion_timestamp) - now), 0)
+    return pod.spec.termination_grace_period_seconds or 0
 
 
 def join_names(names: Collection[str]) -> str:

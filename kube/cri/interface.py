@@ -15,6 +15,7 @@ from typing import Protocol
 import msgspec
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.settings import check_fields
 from kube.cri.linux import (
     DEFAULT_CONTAINER,
     DEFAULT_POD,
@@ -299,6 +300,9 @@ class RuntimeHandler(msgspec.Struct, frozen=True):
     """Whether the handler supports recursive read-only mounts."""
     user_namespaces: bool = False
     """Whether the handler supports user namespaces."""
+
+    def __post_init__(self) -> None:
+        check_fields(self)
 
 
 def require_user_namespace_support(handlers: Iterable[RuntimeHandler], name: str) -> None:

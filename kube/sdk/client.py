@@ -63,6 +63,7 @@ from kube.client.kinds import Kind, T, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.kubeconfig.reloading import follow_credentials
+from kube.client.resumable import PendingCalls, cancel_calls
 from kube.client.typed import (
     PatchBody,
     PatchName,
@@ -78,7 +79,7 @@ from kube.sdk.kinds import KindResolver
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
 from kube.sdk.pods.streams import PodStreams
-from kube.sdk.watch import ResumingWatch
+from kube.sdk.watch import ResumingWatch, SingleRequestWatch
 
 if TYPE_CHECKING:
     from kube.client.classes import codec
@@ -169,6 +170,7 @@ class Client(TypedClient):
         self._documents = documents or {}
         self._webhooks = webhooks
         self._logged_warnings: LruCache[str, bool] = LruCache(256)
+        self._pending_calls: PendingCalls = {}
         self._is_closed = False
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
@@ -203,7 +205,11 @@ class Client(TypedClient):
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
         self._is_closed = True
-        await finish_despite_cancellation(self.transport.aclose(), name="client")
+        await finish_despite_cancellation(self._close(), name="client")
+
+    async def _close(self) -> None:
+        await cancel_calls(self._pending_calls)
+        await self.transport.aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -730,8 +736,10 @@ class Client(TypedClient):
 
         transport = self._get_transport_for(kind)
         if buffer is None and timeout_seconds is None:
-            return ResumingWatch(transport, build_request, options)
-        return Watch(transport, build_request, buffer, resource_version or "")
+            return ResumingWatch(transport, build_request, options, self._pending_calls)
+        return SingleRequestWatch(
+            transport, build_request, buffer, resource_version or "", self._pending_calls
+        )
 
     @overload
     async def wait_for(
@@ -973,7 +981,7 @@ class Client(TypedClient):
         async with aclosing(self._get_pod_streams().logs(request)) as pieces:
             return b"".join([piece async for piece in pieces]).decode(errors="replace")
 
-    async def follow_logs(
+    def follow_logs(
         self,
         pod: str | Object,
         *,
@@ -983,12 +991,17 @@ class Client(TypedClient):
     ) -> AsyncGenerator[str, None]:
         """Streams the log line by line, without line terminators, until the container exits. The arguments
         are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started.
+        A timeout around a read loses no line.
         """
         options = PodLogOptions(container=container, follow=True, tail_lines=tail_lines)
-        request = await self._build_pod_request(pod, namespace, "log", options)
-        async with aclosing(streams.iter_lines(self._get_pod_streams().logs(request))) as lines:
-            async for line in lines:
-                yield line
+
+        async def read_chunks() -> AsyncGenerator[bytes, None]:
+            request = await self._build_pod_request(pod, namespace, "log", options)
+            async with aclosing(self._get_pod_streams().logs(request)) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+
+        return streams.LogLines(read_chunks(), self._pending_calls)
 
     async def exec(
         self,

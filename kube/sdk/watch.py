@@ -1,4 +1,4 @@
-"""The default watch of the public client, which outlives its streams."""
+"""The watches of the public client. A reader's timeout does not cancel their attempts to connect."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -10,20 +10,51 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
 from kube.client.errors import ClientClosedError
 from kube.client.interface import Request, RequestOptions, Transport
+from kube.client.resumable import PendingCalls, ResumableCall
 from kube.client.watch import T, Watch
 from kube.client.watch_state import State, WatchStateMachine
+
+
+class SingleRequestWatch(Watch[T]):
+    def __init__(
+        self,
+        transport: Transport,
+        request: Callable[[], Awaitable[Request]],
+        buffer: int | None,
+        resource_version: str,
+        pending: PendingCalls,
+    ) -> None:
+        super().__init__(transport, request, buffer, resource_version)
+        self._attempt = ResumableCall[None](pending)
+
+    async def start(self) -> None:
+        if self._handle is None and not self._ended:
+            try:
+                await self._attempt.run(super().start)
+            except ClientClosedError:
+                if not self.ended:
+                    raise
+
+    async def aclose(self) -> None:
+        await super().aclose()
+        await self._attempt.aclose()
 
 
 class ResumingWatch(Watch[T]):
     """Sends the requests of a ``WatchStateMachine``. A caller's timeout may cancel a read at any await."""
 
     def __init__(
-        self, transport: Transport, request: Callable[[], Awaitable[Request]], options: RequestOptions
+        self,
+        transport: Transport,
+        request: Callable[[], Awaitable[Request]],
+        options: RequestOptions,
+        pending: PendingCalls,
     ) -> None:
         self._machine = WatchStateMachine(options)
         super().__init__(transport, request, None, self._machine.position)
         self._build_request = request
         self._stream: Watch[T] | None = None
+        self._attempt = ResumableCall[None](pending)
         self._retry_at = 0.0
         self._closing = asyncio.Event()
 
@@ -36,6 +67,7 @@ class ResumingWatch(Watch[T]):
         self._closing.set()
         if self._stream is not None:
             await self._stream.aclose()
+        await self._attempt.aclose()
 
     async def __anext__(self) -> WatchEvent[T]:
         await self.start()
@@ -56,13 +88,13 @@ class ResumingWatch(Watch[T]):
 
     async def _connect(self) -> None:
         while self._stream is None and not self._ended:
-            if self._retry_at:
+            if self._retry_at > asyncio.get_running_loop().time():
                 with suppress(TimeoutError):
                     async with asyncio.timeout_at(self._retry_at):
                         await self._closing.wait()
                         return
             try:
-                await self._open_stream()
+                await self._attempt.run(self._open_stream)
             except ApiError as error:
                 self._schedule_retry(error)
 
@@ -77,7 +109,7 @@ class ResumingWatch(Watch[T]):
         self._stream = stream
         machine.on_stream_accepted()
         if self._ended:
-            await self.aclose()
+            await stream.aclose()
 
     def _schedule_retry(self, error: ApiError | None) -> None:
         self._stream = None

@@ -3,7 +3,7 @@
 import pytest
 
 from kube import ApiError, Cluster
-from kube.sdk.pods.streams import iter_lines
+from kube.sdk.pods.streams import LogLines
 from tests.leftovers import leaving_nothing
 from tests.sdk.contract.world import manifest
 
@@ -13,7 +13,7 @@ async def test_lines_and_characters_may_be_split_between_pieces():
         for byte in "één\n\ntwee".encode():
             yield bytes((byte,))
 
-    assert [line async for line in iter_lines(pieces())] == ["één", "", "twee"]
+    assert [line async for line in LogLines(pieces(), {})] == ["één", "", "twee"]
 
 
 @pytest.mark.parametrize(

@@ -118,6 +118,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
     def on_stop(self) -> None:
         self._state.runtime.listen(None)
         self._state.objects.close()
+        self._state.pre_stop_hooks.on_kubelet_stop()
         if self._heartbeat is not None:
             self._heartbeat.stop()
         for worker in self._workers.values():

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.releases.features import EnabledFeatureGates
 from kube.apimachinery import names
-from kube.apimachinery.errors import ApiError, get_error_source
+from kube.apimachinery.errors import ApiError, get_error_source, with_error_source
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
@@ -105,7 +105,9 @@ def reword_error_for_version(error: ApiError, features: EnabledFeatureGates, *, 
         return error
     causes = tuple(_reword_cause(cause, features, is_custom=is_custom) for cause in details.causes)
     message = error.message.removesuffix(said) + _join_causes(causes)
-    return ApiError(error.code, error.reason, message, replace(details, causes=causes))
+    reworded = ApiError(error.code, error.reason, message, replace(details, causes=causes))
+    source = get_error_source(error)
+    return reworded if source is None else with_error_source(reworded, source)
 
 
 def _join_causes(causes: tuple[StatusCause, ...]) -> str:

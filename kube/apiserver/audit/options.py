@@ -6,6 +6,10 @@ from kube.apiserver.audit.log import LogOptions
 from kube.apiserver.audit.policy import Policy
 from kube.apiserver.webhook.target import Target
 from kube.base.durations import Seconds, convert_duration_fields
+from kube.base.settings import (
+    check_fields,
+    warn_if_negative,
+)
 
 
 class WebhookOptions(Struct, frozen=True, kw_only=True):
@@ -18,6 +22,8 @@ class WebhookOptions(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "max_wait")
+        check_fields(self)
+        warn_if_negative(self, "max_wait")
 
 
 class AuditOptions(Struct, frozen=True, kw_only=True):
@@ -29,3 +35,6 @@ class AuditOptions(Struct, frozen=True, kw_only=True):
     """The log file to write events to, or None for no file."""
     webhook: WebhookOptions | None = None
     """The webhook to send events to, or None for no webhook."""
+
+    def __post_init__(self) -> None:
+        check_fields(self)

@@ -13,6 +13,7 @@ from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.webhook.review import ReviewWebhook
 from kube.base.callbacks import require_non_async_function
 from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
+from kube.base.settings import check_fields, warn_if_negative
 
 
 class AuthenticationOptions(Struct, frozen=True, kw_only=True):
@@ -56,6 +57,8 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         convert_duration_fields(self, "webhook_seconds", whole=("max_token_seconds",))
         require_non_async_function("changes", self.changes)
+        check_fields(self)
+        warn_if_negative(self, "max_token_seconds", "webhook_seconds")
 
 
 def require_authn_feature_gates(options: AuthenticationOptions, features: EnabledFeatureGates) -> None:

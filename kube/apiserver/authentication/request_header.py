@@ -12,6 +12,7 @@ from msgspec import Struct
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import Authenticator, Credentials, InvalidCredentialsError
 from kube.base.cache import LruCache
+from kube.base.settings import check_fields, string_to_tuple
 from kube.base.wire import certificate as x509
 
 if TYPE_CHECKING:
@@ -35,6 +36,9 @@ class RequestHeader(Struct, frozen=True, kw_only=True):
     """The headers that contain the user's groups."""
     extra_headers_prefix: tuple[str, ...] = ("X-Remote-Extra-",)
     """The prefixes of the headers that contain extra information about the user."""
+
+    def __post_init__(self) -> None:
+        check_fields(self, allowed_names=string_to_tuple)
 
 
 class ProxyAuthenticator:

@@ -14,6 +14,7 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Target
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
+from kube.base.settings import check_fields, warn_about_field
 
 if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient
@@ -40,6 +41,13 @@ class ReviewWebhook(Struct, frozen=True, kw_only=True):
     """The server to call."""
     version: str = "v1beta1"
     """The API version of the reviews: ``v1`` or ``v1beta1``."""
+
+    def __post_init__(self) -> None:
+        check_fields(self)
+        if self.version not in ("v1", "v1beta1"):
+            warn_about_field(
+                self, "version", f"Kubernetes has no reviews of {self.version!r}: use v1 or v1beta1"
+            )
 
 
 class ReviewWebhookClient:

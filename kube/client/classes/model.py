@@ -12,6 +12,10 @@ from msgspec import Meta, Struct, StructMeta
 from kube.apimachinery.meta.struct import ApiStruct, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.arguments import unknown_argument_error
+from kube.base.settings import (
+    check_fields,
+    warn_if_negative,
+)
 
 
 def cel_rule(
@@ -59,6 +63,10 @@ class PrinterColumn(Struct, frozen=True):
     priority: int = 0
     """If it is above 0, only ``-o wide`` shows the column."""
 
+    def __post_init__(self) -> None:
+        check_fields(self)
+        warn_if_negative(self, "priority")
+
 
 class ScaleSubresource(Struct, frozen=True):
     """The paths of the fields that ``kubectl scale`` and the HorizontalPodAutoscaler use."""
@@ -69,6 +77,9 @@ class ScaleSubresource(Struct, frozen=True):
     """The observed number of replicas."""
     label_selector: str = ""
     """A string field with the pods' label selector, which the HorizontalPodAutoscaler needs."""
+
+    def __post_init__(self) -> None:
+        check_fields(self)
 
 
 class CrdOptions(TypedDict, total=False):

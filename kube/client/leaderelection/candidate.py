@@ -14,6 +14,7 @@ from msgspec import Struct
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.base.durations import Seconds, convert_duration_fields
+from kube.base.settings import check_fields
 
 JITTER: Final = 1.2
 
@@ -34,6 +35,7 @@ class ElectionConfig(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "lease_duration", "renew_deadline", "retry_period")
+        check_fields(self)
         if not self.lease_duration + self.renew_deadline + self.retry_period < 1 << 31:
             raise ValueError("leaseDuration, renewDeadline and retryPeriod must be finite numbers of seconds")
         if self.lease_duration <= self.renew_deadline:

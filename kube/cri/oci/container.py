@@ -45,6 +45,7 @@ class Container:
         self._tasks = tasks
         self._on_exit = on_exit
         self._watch: ConmonExitWatcher | None = None
+        self._has_stop_signal = False
         self.exited = asyncio.Event()
         if self.state is ContainerState.EXITED:
             self.exited.set()
@@ -102,7 +103,9 @@ class Container:
         RuntimeServiceError if it can't be killed.
         """
         if seconds > 0:
-            await self.engine.kill(self.id, self.record.stop_signal)
+            if not self._has_stop_signal:  # many programs take a second one as an order to abort
+                await self.engine.kill(self.id, self.record.stop_signal)
+                self._has_stop_signal = True
             if await self._wait_for_exit(seconds):
                 return
         await self.kill()

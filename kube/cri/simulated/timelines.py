@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.base.durations import Seconds, convert_duration_fields
+from kube.base.settings import check_fields, warn_if_negative
 from kube.cri.simulated import annotation_values
 
 REPEAT: Final = "repeat"
@@ -27,6 +28,8 @@ class Phase(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "seconds")
+        check_fields(self)
+        warn_if_negative(self, "seconds")
 
     def __str__(self) -> str:
         value = str(self.value).lower() if isinstance(self.value, bool) else str(self.value)

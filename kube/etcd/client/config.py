@@ -6,6 +6,7 @@ from urllib.parse import unquote
 from msgspec import Struct
 
 from kube.base.durations import Seconds, convert_duration_fields
+from kube.base.settings import check_fields, string_to_tuple, warn_about_field
 
 SCHEME: Final = "etcd://"
 UNIX: Final = "unix://"
@@ -39,6 +40,16 @@ class Etcd3Config(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "request_timeout")
+        check_fields(self, endpoints=string_to_tuple)
+        if not self.endpoints:
+            raise ValueError("Etcd3Config: endpoints needs at least one HOST:PORT")
+        if self.request_timeout <= 0:
+            raise ValueError(
+                f"Etcd3Config: request_timeout must be greater than 0, not {self.request_timeout}"
+            )
+        for name, needed in (("key_file", "cert_file"), ("password", "user")):
+            if getattr(self, name) and not getattr(self, needed):
+                warn_about_field(self, name, f"it is ignored without {needed}")
 
     @property
     def is_secure(self) -> bool:

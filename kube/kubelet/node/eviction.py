@@ -17,9 +17,9 @@ from kube.api.helpers.taints import NO_SCHEDULE, tolerates_taint
 from kube.api.types.core_v1 import Pod, PodCondition, PodStatus, Taint
 from kube.apimachinery.quantity import Quantity, QuantityFormat, format_quantity, parse_quantity
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.kubelet.config import DEFAULT_EVICTION_HARD
 from kube.kubelet.containers.linux_resources import is_critical_pod
 from kube.kubelet.node.admission import PodAdmissionRejection
+from kube.kubelet.thresholds import DEFAULT_EVICTION_HARD, resolve_threshold
 
 MEMORY: Final = "memory"
 STORAGE: Final = "ephemeral-storage"
@@ -74,23 +74,19 @@ def check_node_pressure(pod: Pod, pressures: Collection[str]) -> PodAdmissionRej
 def find_starved_resources(
     observed: Mapping[str, SignalObservation], overrides: Mapping[str, str]
 ) -> list[StarvedResource]:
-    """Compares each signal with its threshold in ``overrides``, or else with its default threshold."""
-    thresholds = {**DEFAULT_EVICTION_HARD, **overrides}
+    """Compares each signal with its valid threshold in ``overrides``, or else with its default threshold."""
     found = []
     for signal, (resource, condition) in _SIGNALS.items():
-        if signal in observed and signal in thresholds:
-            seen, limit = observed[signal], _resolve_threshold(thresholds[signal], observed[signal].capacity)
-            if resource == STORAGE and signal not in overrides:
+        if (seen := observed.get(signal)) is None:
+            continue
+        limit = resolve_threshold(overrides[signal], seen.capacity) if signal in overrides else None
+        if limit is None:
+            limit = resolve_threshold(DEFAULT_EVICTION_HARD[signal], seen.capacity) or 0
+            if resource == STORAGE:
                 limit = min(limit, _MAX_DEFAULT_DISK_THRESHOLD)
-            if seen.available < limit:
-                found.append(StarvedResource(resource, condition, limit, seen.available))
+        if limit > 0 and seen.available < limit:
+            found.append(StarvedResource(resource, condition, limit, seen.available))
     return found
-
-
-def _resolve_threshold(threshold: str, capacity: int) -> int:
-    if threshold.endswith("%"):
-        return int(capacity * float(threshold[:-1]) / 100)
-    return parse_quantity(Quantity(threshold)) // 10**9
 
 
 def rank_for_eviction(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list[Pod]:

@@ -18,6 +18,7 @@ from kube.kubelet.config import KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.admission import NodeResourceUsage, PodAdmissionRejection, check_admission
 from kube.kubelet.node.eviction import check_node_pressure
+from kube.kubelet.node.pre_stop import PreStopHooks
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
@@ -108,6 +109,7 @@ class NodeState:
         """The reason that the runtime can't run containers, or an empty string."""
         self.network_error = NO_POD_CIDR
         """The reason that pods can't get an IP address yet, or an empty string."""
+        self.pre_stop_hooks = PreStopHooks(clock)
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
@@ -217,6 +219,7 @@ class NodeState:
         self.usage.remove(uid)
         self.deferred.pop(uid, None)
         self.objects.forget_pod(uid)
+        self.pre_stop_hooks.forget_pod(uid)
 
     def forget_pod(self, uid: str) -> None:
         """Drops all state of a deleted pod."""

@@ -11,6 +11,7 @@ from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.settings import check_fields
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.simulated.behaviour import (
     KWOK_USAGE_PREFIX,
@@ -56,6 +57,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The simulated behaviour of individual containers, by container name."""
 
     def __post_init__(self) -> None:
+        check_fields(self)
         given = self.labels
         if not isinstance(given, str | Mapping):
             raise FieldError("labels", "expected a mapping of labels, or a selector such as app=web")

@@ -4,16 +4,19 @@ import asyncio
 import codecs
 import shlex
 import socket
+from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager, suppress
 from subprocess import CalledProcessError, CompletedProcess
-from typing import Protocol
+from typing import Any, Protocol
 
 from kube.apimachinery.errors import ApiError
 from kube.base.acceptor import ConnectionAcceptor
-from kube.base.concurrency.tasks import TaskOwner
+from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.logging import get_logger
+from kube.client.errors import ClientClosedError
 from kube.client.interface import Request
+from kube.client.resumable import PendingCalls, ResumableCall
 
 
 class PodStreams(Protocol):
@@ -46,16 +49,58 @@ async def run_command(
     return CompletedProcess(request.body.command, code, stdout, stderr)
 
 
-async def iter_lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str, None]:
-    """Splits a stream of byte chunks into lines without line breaks."""
+class LogLines(AsyncGenerator[str, None]):
+    """The lines of a log, without line breaks. A real generator would end when a timeout cancels a read."""
+
+    def __init__(self, chunks: AsyncGenerator[bytes, None], pending: PendingCalls) -> None:
+        self._batches = _split_lines(chunks)
+        self._read = ResumableCall[list[str]](pending)
+        self._lines: deque[str] = deque()
+        self._is_reading = False
+        self._is_closed = False
+
+    async def asend(self, _: None, /) -> str:
+        if self._is_reading:
+            raise RuntimeError("a log can be read by only one task at a time")
+        self._is_reading = True
+        try:
+            while not (self._lines or self._is_closed):
+                self._lines.extend(await self._read.run(self._batches.__anext__))
+        except ClientClosedError:
+            if not self._is_closed:
+                raise
+        finally:
+            self._is_reading = False
+        if self._is_closed:
+            raise StopAsyncIteration
+        return self._lines.popleft()
+
+    async def athrow(self, *error: Any) -> str:  # type: ignore[override]  # takes the arguments of both overloads
+        await self.aclose()
+        return await super().athrow(*error)  # type: ignore[safe-super]  # it raises the error
+
+    async def aclose(self) -> None:
+        if not self._is_closed:
+            self._is_closed = True
+            await finish_despite_cancellation(self._close(), name="log")
+
+    async def _close(self) -> None:
+        await self._read.aclose()
+        await self._batches.aclose()
+
+    def __del__(self) -> None:
+        # An `async for` that is cancelled does not close its iterator.
+        self._read.cancel_soon()
+
+
+async def _split_lines(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[list[str], None]:
     decode, rest = codecs.getincrementaldecoder("utf-8")("replace").decode, ""
-    async with aclosing(pieces):
-        async for piece in pieces:
-            *whole, rest = (rest + decode(piece)).split("\n")
-            for line in whole:
-                yield line
+    async with aclosing(chunks):
+        async for chunk in chunks:
+            *whole, rest = (rest + decode(chunk)).split("\n")
+            yield whole
     if rest := rest + decode(b"", True):
-        yield rest
+        yield [rest]
 
 
 @asynccontextmanager

@@ -40,19 +40,11 @@ class WSGIAdapter:
         if exchange.error is not None:
             raise exchange.error
 
-    def _respond(self, environ: Any, start_response: Any) -> Iterator[bytes]:
+    def _respond(self, environ: Any, start_response: Any) -> "_Body":
         """Runs in a thread."""
         environ["wsgi.input_terminated"] = True  # otherwise, frameworks ignore a body without a length
         response = _Response(start_response, environ["asgi.scope"][_EXCHANGE])
-        chunks = self._app(environ, response.start)
-        try:
-            for chunk in chunks:
-                response.write(chunk)
-            response.send_headers()
-        finally:
-            if hasattr(chunks, "close"):
-                chunks.close()
-        return iter(())
+        return _Body(self._app(environ, response.start), response)
 
     def close(self) -> None:
         self._middleware.executor.shutdown(wait=False, cancel_futures=True)
@@ -115,3 +107,21 @@ class _Response:
         if not isinstance(chunk, bytes | bytearray | memoryview):
             raise TypeError(f"a WSGI response consists of bytes, not of {type(chunk).__name__}")
         self.send_headers()(bytes(chunk))
+
+
+class _Body:
+    """a2wsgi ends the response before it calls ``close``, so the client does not wait for that."""
+
+    def __init__(self, chunks: Any, response: _Response) -> None:
+        self._chunks = chunks
+        self._response = response
+
+    def __iter__(self) -> Iterator[bytes]:
+        for chunk in self._chunks:
+            self._response.write(chunk)
+        self._response.send_headers()
+        return iter(())
+
+    def close(self) -> None:
+        if hasattr(self._chunks, "close"):
+            self._chunks.close()
