@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
-from kube.base.clock import Clock, LoopClock, get_underlying_clock
+from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
@@ -21,6 +21,7 @@ from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.log_store import LogStore
 from kube.cri.programs.network import Address, PodNetwork
+from kube.cri.programs.other_servers import warn_about_other_servers
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.processes.admission import ProcessAdmission
 from kube.cri.programs.processes.api_access import build_launcher_prefix, write_kubeconfig
@@ -56,8 +57,6 @@ class HostProgramRunner:
         self.logs = LogStore(self.directories, clock.now, self.output)
         self.admission = ProcessAdmission()
         self.fits_machine = fits_machine
-        self.is_virtual = isinstance(get_underlying_clock(clock), LoopClock)
-        """A run on virtual time must not depend on the machine."""
         self.pods: dict[str, ProgramPod] = {}
         """The pods with a running sandbox, by UID."""
         self.rules = rules
@@ -82,14 +81,14 @@ class HostProgramRunner:
         self.remove_pod(pod.uid)
         self.pods[pod.uid] = pod
         self.network.add_pod(pod)
-        if pod.spec is not None and not self.is_virtual:
+        if pod.spec is not None and not self.network.is_virtual:
             self._requests.add(pod.spec)
 
     def remove_pod(self, pod_uid: str) -> None:
         """Takes a pod off the network. Its files stay."""
         if (pod := self.pods.pop(pod_uid, None)) is not None:
             self.network.remove_pod(pod)
-            if pod.spec is not None and not self.is_virtual:
+            if pod.spec is not None and not self.network.is_virtual:
                 self._requests.remove(pod.spec)
 
     def recover(self, pod_uids: Collection[str]) -> None:
@@ -140,7 +139,7 @@ class HostProgramRunner:
             self.add_pod(ProgramPod(sandbox.uid, sandbox.namespace))
         pod = self.pods[sandbox.uid]
         if container_id:
-            log = self.logs.create(pod.uid, container_id, in_memory=self.is_virtual)
+            log = self.logs.create(pod.uid, container_id, in_memory=self.network.is_virtual)
         else:
             log = HostProgramContainerLog(self._clock.now)
         program = ContainerProcessOrTask(container, log, self._tasks)
@@ -184,6 +183,7 @@ class HostProgramRunner:
         if function is None:
             variables = self._build_api_access_env(sandbox, program.config)
             return await self._processes.start(rule, sandbox, pod, program, variables)
+        warn_about_other_servers(self.network, self.output, pod, program.config, rule)
         context = self._build_context(rule, sandbox, pod, program)
         program.resources.callback(self._clean_up_coroutine, pod, program, context)
         program.virtual_process = self.network.create_process(pod, context)

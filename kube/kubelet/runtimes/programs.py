@@ -108,7 +108,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
 
     def begin_container_start(self, pod: Pod, container: Container) -> str:
         rule = self._programs.find_image_rule(container.image)
-        if rule is None or not rule.is_process or self._programs.is_virtual:
+        if rule is None or not rule.is_process or self._programs.network.is_virtual:
             return ""
         uid = pod.metadata.uid
         if self._programs.admission.admit(uid, partial(self._host.request_sync, uid)):

@@ -4,7 +4,7 @@ import asyncio
 import os
 import shutil
 import time
-from contextlib import closing
+from contextlib import aclosing, closing
 
 import pytest
 
@@ -66,6 +66,25 @@ async def test_a_running_pod_gets_its_volumes_back_in_private_directories(shared
         assert {each.stat().st_mode & 0o777 for each in shared.iterdir()} == {0o700}
         paths[0].resolve().unlink()
         await until(paths[0].exists, pause=0.01)
+
+
+@pytest.mark.usefixtures("real_node")
+async def test_a_running_process_sees_restored_volumes_at_their_mount_paths(shared):
+    script = f"while sleep 0.1; do cd / && test -s {TOKEN[1:]} && cat db/word single/word && echo; done"
+    rules = {"web": ["sh", "-c", script]}
+
+    async def wait_for_line(text):
+        async with asyncio.timeout(300), aclosing(cluster.client.follow_logs("web")) as lines:
+            while await anext(lines) != text:
+                pass
+
+    async with Cluster(programs=rules, manifests=[SECRET, POD]) as cluster:
+        await cluster.client.wait_for("pod/web", timeout=300)
+        await wait_for_line("exampleexample")
+        clean(shared)
+        await wait_for_message(cluster.client, "web", "set up again")
+        await cluster.client.patch("secret", "db", {"stringData": {"word": "new"}})
+        await wait_for_line("newexample")
 
 
 @needs.file_modes
