@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process import descriptors
 from kube.cri.interface import Mount
 from kube.cri.programs.ports import LOOPBACK
 
@@ -27,6 +28,8 @@ DEFAULT_PORT_VARIABLE: Final = "KUBE_PROGRAM_PORT"
 """The first port that the container declares."""
 INTERFACE_VARIABLE: Final = "KUBE_PROGRAM_INTERFACE"
 _REQUEST_TIMEOUT_SECONDS: Final = 60.0
+_MAX_IN_RESERVE: Final = 8
+"""Running pods are still served when descriptors are short, but take only this many of the host's reserve."""
 _ERRORS: Final = (LookupError, OSError, RuntimeError, TypeError, ValueError)
 
 Methods = Mapping[str, Callable[..., Awaitable[object]]]
@@ -40,6 +43,7 @@ class ControlServer:
     def __init__(self) -> None:
         self._containers: dict[str, Methods] = {}
         self._server: asyncio.Server | None = None
+        self._in_reserve: set[asyncio.StreamWriter] = set()
         self._starting = asyncio.Lock()
         self._tasks = TaskOwner("control of programs")
 
@@ -55,11 +59,17 @@ class ControlServer:
         self._containers.pop(key, None)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if self._tasks.closed:
+        def close(_: object) -> None:
+            self._in_reserve.discard(writer)
             writer.close()
-        else:
-            task = self._tasks.start(self._respond(reader, writer), name="request")
-            task.add_done_callback(lambda _: writer.close())
+
+        is_in_reserve = descriptors.is_reserved(writer.get_extra_info("socket").fileno())
+        if self._tasks.closed or (is_in_reserve and len(self._in_reserve) >= _MAX_IN_RESERVE):
+            writer.close()
+            return
+        if is_in_reserve:
+            self._in_reserve.add(writer)
+        self._tasks.start(self._respond(reader, writer), name="request").add_done_callback(close)
 
     async def _respond(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

@@ -28,7 +28,11 @@ _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 
 
 def list_unsupported_fields(
-    pod: Pod, programs: Mapping[str, ProgramKind], processes: Mapping[str, ImageRule] = EMPTY_MAP
+    pod: Pod,
+    programs: Mapping[str, ProgramKind],
+    processes: Mapping[str, ImageRule] = EMPTY_MAP,
+    *,
+    limits_memory: bool = False,
 ) -> list[str]:
     """Describes a pod on a simulated node. ``programs`` has its containers that run a program, by name.
     ``processes`` has those that are processes of the host, which report their missing mounts themselves.
@@ -41,7 +45,9 @@ def list_unsupported_fields(
         kind = programs[container.name]
         rule = processes.get(container.name)
         gaps = (
-            *iter_ignored_process_fields(container, kind, rule.mounts if rule else ()),
+            *iter_ignored_process_fields(
+                container, kind, rule.mounts if rule else (), limits_memory=limits_memory and rule is not None
+            ),
             *_iter_port_gaps(container),
             *_iter_handler_gaps(container, kind),
             *_iter_mount_gaps(pod.spec, container, kind, is_process=rule is not None),
@@ -101,14 +107,14 @@ def describe_changed_command(container: Container, rule: ImageRule) -> str:
 
 
 def iter_ignored_process_fields(
-    container: Container, kind: ProgramKind, rule_mounts: Iterable[str] = ()
+    container: Container, kind: ProgramKind, rule_mounts: Iterable[str] = (), *, limits_memory: bool = False
 ) -> Iterator[str]:
     yield from iter_ignored_command(container, kind)
     paths = (*map(mount_path, container.volume_mounts), *rule_mounts)
     is_mounted = any(f"{container.working_dir}/".startswith(f"{each}/") for each in paths)
     fields = {
         "securityContext": container.security_context not in (None, SecurityContext()),
-        "resources.limits": container.resources.limits,
+        "resources.limits": container.resources.limits and not limits_memory,
         "workingDir": container.working_dir and not (kind == "image" and is_mounted),
         "stdin": container.stdin,
         "tty": container.tty,
@@ -116,6 +122,10 @@ def iter_ignored_process_fields(
         "stopSignal": container.lifecycle is not None and container.lifecycle.stop_signal,
     }
     yield from (f"{name} has no effect" for name, is_set in fields.items() if is_set)
+    if limits_memory:
+        yield from (
+            f"the limit of {name} has no effect" for name in container.resources.limits if name != "memory"
+        )
 
 
 def _iter_port_gaps(container: Container) -> Iterator[str]:

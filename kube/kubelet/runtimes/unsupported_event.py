@@ -75,7 +75,9 @@ class UnsupportedFieldReporter:
                 )
                 found += (f"in {container.name}, {each}" for each in list_gaps(container, rule.kind))
         if not self._has_containers:
-            found += unsupported.list_unsupported_fields(pod, programs, processes)
+            found += unsupported.list_unsupported_fields(
+                pod, programs, processes, limits_memory=self._programs.fits_machine
+            )
         elif "coroutine" in programs.values():
             found += unsupported.iter_ignored_pod_fields(pod.spec)
         return found

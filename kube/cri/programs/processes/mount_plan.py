@@ -1,7 +1,7 @@
 """Decides which of a container's volumes the ``launcher`` mounts at their paths, and explains the others."""
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -90,7 +90,8 @@ class MountPlan:
         elsewhere = [each.host_path for each in self.visible if each.host_path != each.container_path]
         for path in (*own_files, *elsewhere):
             if self._is_required and find_host_path(path, self._mounted) not in (None, path):
-                Path(path).touch()
+                if not Path(path).exists():  # the termination message
+                    Path(path).touch()
                 self._mounted.append(Mount(path, path))
 
     def locate(self, path: str) -> str:
@@ -131,8 +132,9 @@ class MountPlan:
         targets = [Path(self._resolve_target(each).container_path) for each in self._mounted]
         return [str(each) for each in launcher.group_missing_paths(targets) if os.access(each, os.W_OK)]
 
-    def build_variables(self) -> dict[str, str]:
-        if _TEMPORARY_DIR in self.list_closed_dirs():
+    def build_variables(self, others: Mapping[str, str]) -> dict[str, str]:
+        is_default = Path(others.get("TMPDIR") or _TEMPORARY_DIR) == Path(_TEMPORARY_DIR)
+        if is_default and _TEMPORARY_DIR in self.list_closed_dirs():
             return {"TMPDIR": f"{_TEMPORARY_DIR}/{launcher.ORIGINAL_DIR_NAME}"}
         return {}
 

@@ -95,8 +95,8 @@ class ProcessSpec:
             rule, self._container, self._references, self._choose_variable_port
         )
         of_rule = PortAndPathRewriter((), int, self._rule_folders).rewrite_environment(of_rule)
-        base = self.mounts.build_variables() | entry_points.build_base_environment(rule, os.environ)
-        return base | own | of_rule
+        variables = entry_points.build_base_environment(rule, os.environ) | own | of_rule
+        return variables | self.mounts.build_variables(variables)
 
     def _choose_variable_port(self, port: int) -> int:
         """A server's image also runs its clients. ``PGPORT: $(POD_PORT_5432)`` must not misdirect ``psql -h db``."""
