@@ -89,18 +89,21 @@ async def backup_from_endpoint(
 
 def select_member_to_back_up(path: Path, given: str | None) -> int | None:
     """Returns the ID of the member to back up, or None to back up the whole store. Raises CommandError."""
+    if given is not None and os.path.isdir(path):  # noqa: PTH112  # os.path.isdir never raises
+        # A salvage must work without store.json.
+        try:
+            return int(given, 16)
+        except ValueError:
+            raise CommandError(
+                f"--member {given!r}: give an ID, such as 1 for the directory member-1"
+            ) from None
     try:
         stored = read_store_info(path)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     if stored is None:
         raise CommandError(f"{path} contains no store")
-    if given is None:
-        return stored.members[0] if stored.standalone else None
-    try:
-        return int(given, 16)
-    except ValueError:
-        raise CommandError(f"--member {given!r}: give an ID, such as 1 for the directory member-1") from None
+    return stored.members[0] if stored.standalone else None
 
 
 async def backup_from_member(path: Path, member: int, *, salvage: bool) -> AsyncGenerator[bytes, None]:

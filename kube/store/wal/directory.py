@@ -6,9 +6,11 @@ next start can detect an interrupted creation and redo it.
 """
 
 import contextlib
+import os
 import random
 import shlex
 import shutil
+import stat
 import zlib
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -287,10 +289,18 @@ def read_store_info(path: Path) -> StoreMetadataFile | None:
     DataDirectoryError.
     """
     with _convert_to_data_directory_error(path):
-        if not path.is_dir():
+        if not _is_directory(path):
             return None
         stored = read_store_file(OsDisk(path))
         return stored if stored is not None and stored.complete else None
+
+
+def _is_directory(path: Path) -> bool:
+    """Raises OSError. Since Python 3.14, ``is_dir`` takes an unreadable directory for a missing one."""
+    try:
+        return path.is_dir() if os.name == "nt" else stat.S_ISDIR(path.stat().st_mode)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
 
 
 _Members = Callable[[WalDisk, StoreMetadataFile | None], tuple[dict[int, WalStorage], int]]
