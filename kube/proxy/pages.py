@@ -4,7 +4,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-from kube.base.reserve_guard import GuardedListener, must_reject
+from kube.base.reserve_guard import must_reject
 from kube.base.wire.pages import Reply, SimpleHttpResponse, SingleRequestHTTPProtocol
 from kube.proxy.network import NodeNetworkNamespace
 
@@ -24,7 +24,7 @@ async def start_http_server(
     def handle_request(_method: str, target: str, reply: Reply) -> None:
         reply(page(target.partition("?")[0]))
 
-    listening = GuardedListener(await network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET))
+    listening = await network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
     try:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if ":" in ip:

@@ -158,10 +158,9 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
             config = replace(config, mounts=(*config.mounts, *self._volumes.mount_host_paths(container, pod)))
         check_references(rule, dict(config.envs))
         await self._unsupported.report(pod, gaps)
-        config = symlink_renamed_file_mounts(
-            config, self._programs.directories.ensure_pod_dir(pod.metadata.uid)
-        )
-        message = self._termination_message_path(pod, container.name, config.attempt)
+        folder = self._programs.directories.ensure_pod_dir(pod.metadata.uid)
+        config = symlink_renamed_file_mounts(config, folder)
+        message = folder / f"{container.name}.{config.attempt}.message"
         return replace(
             config, mounts=(*config.mounts, Mount(container.termination_message_path, str(message)))
         )
@@ -236,7 +235,9 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         policy = next(
             each.termination_message_policy for each in all_containers(pod.spec) if each.name == status.name
         )
-        path = self._termination_message_path(pod, status.name, status.attempt)
+        config = self._simulated.get_container(status.id).config
+        assert config is not None
+        path = Path(config.mounts[-1].host_path)  # add_env_mounts_and_limits puts it last
         message = read_termination_message(path, policy, status)
         uses_log = not message and policy == "FallbackToLogsOnError" and status.exit_code
         log = self._programs.logs.open(status.id) if uses_log else None
@@ -245,6 +246,3 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         with closing(log):
             lines = log.available_line_range()[-MAX_LOG_LINES:]
             return format_log_tail(log.read_line(number).text for number in lines) or status.message
-
-    def _termination_message_path(self, pod: Pod, container: str, attempt: int) -> Path:
-        return self._programs.directories.ensure_pod_dir(pod.metadata.uid) / f"{container}.{attempt}.message"

@@ -11,7 +11,6 @@ from typing import Final
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.reserve_guard import GuardedListener
 from kube.proxy.change_tracker import Changes
 from kube.proxy.endpoints import Address
 from kube.proxy.network import NodeNetworkNamespace
@@ -118,7 +117,6 @@ class UserspaceProxier:
             )
             return
         made = await self._network.open_socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, kind)
-        made = GuardedListener(made)
         try:
             await listener.listen(made, (ip, port))
         except OSError as error:

@@ -267,7 +267,7 @@ class ForwardedConnection:
 
 class TcpAcceptor:
     """Passes each connection to ``forward``, and resets it if it is still open afterwards. ``close`` closes
-    only the listener. Give it a ``GuardedListener``.
+    only the listener. A port of the host should have a ``GuardedListener``.
     """
 
     def __init__(

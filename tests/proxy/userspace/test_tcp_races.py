@@ -21,6 +21,7 @@ ADDRESS = "127.0.0.1", 0
 def connect(factory, peer=ADDRESS):
     """Returns the protocol."""
     protocol, transport = factory(), Mock(is_closing=lambda: False)
+    transport.socket.fileno.return_value = 0
     transport.get_extra_info = {"peername": peer, "socket": transport.socket}.get
     protocol.connection_made(transport)
     return protocol
@@ -44,7 +45,7 @@ class Proxy:
 
     async def _forward(self, _, connection):
         self.connection = connection
-        await connection.forward_to(Mock(open_socket=AsyncMock(return_value=Mock())), ADDRESS)
+        await connection.forward_to(Mock(open_socket=AsyncMock(return_value=Mock(fileno=lambda: 0))), ADDRESS)
 
     async def open(self):
         """Returns the protocols for the client and for the endpoint."""
