@@ -18,7 +18,7 @@ from kube.base.logging import USER, get_logger
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.pod_backend import PodBackend
-from kube.cluster.volume_files import record_volume_use
+from kube.cluster.volume_files import forget_volume_use, record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.network import Address, PodNetwork, check_address
@@ -57,6 +57,7 @@ class ClusterPrograms:
             partial(PodProgram, connect=self._create_pod_client),
             network=self._create_network(nodes),
             prints_logs=config.print_logs,
+            fits_machine=config.fit_machine,
             directories=PodDirectories(config.nodes_dir),
         )
 
@@ -81,7 +82,7 @@ class ClusterPrograms:
 
     def recover(self, nodes_dir: Path, pods: Sequence[Pod]) -> None:
         """Takes over the files of an earlier process."""
-        self.runner.directories.recover({pod.metadata.uid for pod in pods})
+        self.runner.recover({pod.metadata.uid for pod in pods})
         if (nodes_dir / VOLUMES_DIR_NAME).is_dir():
             self.open_volumes()
 
@@ -91,6 +92,7 @@ class ClusterPrograms:
             self._volumes = open_provisioned_volumes(
                 self.runner.directories,
                 partial(record_volume_use, self._store) if self._config.has_lasting_store else None,
+                partial(forget_volume_use, self._store) if self._config.has_lasting_store else None,
             )
             reclaimer = partial(
                 VolumeReclaimer, self._api.reader.transport, self._volumes, reports_orphans=False

@@ -12,6 +12,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import StallTolerantClock, SystemClock
+from kube.base.durable_files import replace_durably
 from kube.cli.errors import CommandError
 from kube.etcd.backup.file import Backup, encode_backup, read_backup, rebuild_snapshot_from_storage
 from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
@@ -39,9 +40,7 @@ async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> 
             async with contextlib.aclosing(pieces):
                 async for piece in pieces:
                     out.write(piece)
-            out.flush()
-            os.fsync(out.fileno())
-        part.replace(file)
+        replace_durably(part, file)
     except StoreError as error:
         part.unlink(missing_ok=True)
         raise CommandError(f"the store sent no snapshot: {error}") from None
@@ -90,18 +89,21 @@ async def backup_from_endpoint(
 
 def select_member_to_back_up(path: Path, given: str | None) -> int | None:
     """Returns the ID of the member to back up, or None to back up the whole store. Raises CommandError."""
+    if given is not None and os.path.isdir(path):  # noqa: PTH112  # os.path.isdir never raises
+        # A salvage must work without store.json.
+        try:
+            return int(given, 16)
+        except ValueError:
+            raise CommandError(
+                f"--member {given!r}: give an ID, such as 1 for the directory member-1"
+            ) from None
     try:
         stored = read_store_info(path)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     if stored is None:
         raise CommandError(f"{path} contains no store")
-    if given is None:
-        return stored.members[0] if stored.standalone else None
-    try:
-        return int(given, 16)
-    except ValueError:
-        raise CommandError(f"--member {given!r}: give an ID, such as 1 for the directory member-1") from None
+    return stored.members[0] if stored.standalone else None
 
 
 async def backup_from_member(path: Path, member: int, *, salvage: bool) -> AsyncGenerator[bytes, None]:

@@ -4,11 +4,15 @@ The data is in the cluster's directory. A PersistentVolume's hostPath only mimic
 """
 
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from hashlib import sha256
 from pathlib import Path, PurePosixPath
 
 from kube.api.helpers.volumes import LOCAL_PATH, PROVISIONED_BY, RELEASED
 from kube.api.types.core_v1 import PersistentVolume
+from kube.base.concurrency.offload import run_in_thread
+from kube.base.durable_files import sync_to_disk
+from kube.base.private_files import ensure_private_directory
 
 
 class ProvisionedVolumes:
@@ -18,6 +22,7 @@ class ProvisionedVolumes:
     - ``remove``: a function that deletes directories regardless of who owns their files. It raises
       RuntimeServiceError.
     - ``record_use``: a function that gets the name of each directory that a program mounts.
+    - ``forget_use``: a function that gets that name when its PersistentVolume is deleted.
     - ``is_lasting``: whether ``folder`` is in a data directory.
     """
 
@@ -29,12 +34,14 @@ class ProvisionedVolumes:
         record_use: Callable[[str], Awaitable[None]] | None = None,
         *,
         is_lasting: bool = False,
+        forget_use: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self.is_lasting = is_lasting
         self.folder = folder
         self._remove = remove
         self._former = former
         self._record_use = record_use
+        self._forget_use = forget_use
 
     def find_legacy_directory(self, name: str) -> Path | None:
         """Returns the host directory that an earlier release created for a volume, if any. ``name`` comes
@@ -52,11 +59,12 @@ class ProvisionedVolumes:
         can't reach it. Raises OSError.
         """
         # Don't use the volume's hostPath, because all nodes share the host's file system.
-        path = self.folder / name
+        path = ensure_private_directory(self.folder) / name
         if not path.exists():
-            self.folder.mkdir(mode=0o700, exist_ok=True)
             path.mkdir()
             path.chmod(0o777)  # make it world-writable, regardless of the umask
+        if self.is_lasting:  # the records that follow must not reach the disk before the directory
+            await run_in_thread(partial(sync_to_disk, path, self.folder, self.folder.parent))
         if self._record_use is not None:
             await self._record_use(name)
         return path
@@ -69,6 +77,8 @@ class ProvisionedVolumes:
         is_provisioned = name and PROVISIONED_BY in deleted.metadata.annotations
         if is_provisioned and policy == "Delete" and deleted.status.phase == RELEASED:
             await self._remove(self.find_legacy_directory(name) or self.folder / name)
+        if self._forget_use is not None:
+            await self._forget_use(program_directory_name(deleted))
 
     def list_orphaned_directories(self, names: Collection[str]) -> list[str]:
         return sorted(each.name for each in self.folder.glob("pvc-*") if each.name not in names)
