@@ -334,8 +334,8 @@ async def test_a_server_of_the_host_behind_a_services_variable_is_announced(clus
 
 async def test_a_connection_is_refused_while_a_ready_pod_does_not_listen(cluster):
     env = [{"name": "PORT", "value": "8080"}, {"name": "PEER", "value": "slow:80"}]
-    await cluster.client.apply(build_service("slow", selector={"app": "slow"}))
-    await cluster.client.apply(build_pod("slow", image="python", env=env))
+    await cluster.client.apply(build_service("slow", selector={"app": "starting"}))
+    await cluster.client.apply(build_pod("starting", image="python", env=env))
     await cluster.client.wait_for(
         "endpoints", "slow", lambda found: any(each.addresses for each in found.subsets)
     )
@@ -347,7 +347,7 @@ async def test_a_connection_is_refused_while_a_ready_pod_does_not_listen(cluster
             for each in addresses:
                 socket.create_connection(each).close()
     """
-    await run(cluster, code, "slow")
+    await run(cluster, code, "starting")
 
 
 async def test_a_port_that_the_kernel_chose_is_not_moved_when_it_is_bound_again(cluster):

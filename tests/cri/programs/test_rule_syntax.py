@@ -141,7 +141,7 @@ def test_an_application_gets_neither_the_scripts_neighbours_nor_packages_of_anot
     monkeypatch, tag, message
 ):
     monkeypatch.setattr(sys, "path", [str(Path(bootstrap.__file__).parent)])
-    monkeypatch.setattr(sys, "argv", ["", "--check", "container:app"])
+    monkeypatch.setattr(sys, "argv", ["", "--check", "container"])
     monkeypatch.setattr(bootstrap, "find_spec", PathFinder.find_spec)
     monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, tag)
     with pytest.raises(SystemExit, match=message):
@@ -152,7 +152,7 @@ def test_an_application_gets_neither_the_scripts_neighbours_nor_packages_of_anot
 def test_a_python_that_has_kube_actors_keeps_its_import_path(monkeypatch, tag):
     before = sys.path
     monkeypatch.setattr(sys, "path", [*before])
-    monkeypatch.setattr(sys, "argv", ["", "--check", f"{__file__}:app"])
+    monkeypatch.setattr(sys, "argv", ["", "--check", __file__])
     monkeypatch.setenv(bootstrap.IMPORT_PATH_VARIABLE, os.pathsep.join((tag, *before)))
     bootstrap.main()
     assert sys.path == before

@@ -9,6 +9,7 @@ import pytest
 from kube import ImageRule
 from kube.api.defaults import get_defaulter
 from kube.api.types.core_v1 import Pod
+from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.rules import find_image_rule
 from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
@@ -33,7 +34,12 @@ def mount(source, **options):
 async def report(fields, *, has_containers=False):
     messages = []
     node = SimpleNamespace(record_warning=lambda *event: messages.append(event[-1]))
-    programs = SimpleNamespace(find_image_rule=partial(find_image_rule, RULES), output=ProgramOutput())
+    programs = SimpleNamespace(
+        find_image_rule=partial(find_image_rule, RULES),
+        output=ProgramOutput(),
+        network=PodNetwork(),
+        fits_machine=False,
+    )
     reporter = UnsupportedFieldReporter(programs, node, has_containers=has_containers)
     await reporter.report(get_defaulter(Pod)(msgspec.convert(build_pod(**fields), Pod)))
     return messages

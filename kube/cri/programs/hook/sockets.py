@@ -39,6 +39,7 @@ def patch_sockets(node: Node, hostname: str) -> None:
     }
     vars(_socket).update(functions, getaddrinfo=resolver.getaddrinfo)
     vars(_socket)["socket"] = type("socket", (native_socket,), {"__slots__": (), **methods})
+    vars(_socket)["SocketType"] = _socket.socket
     if module := sys.modules.get("socket"):  # a .pth file has imported it
         vars(module).update(functions)
         for name, method in methods.items():
