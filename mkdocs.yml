@@ -57,6 +57,7 @@ nav:
   - docs/guides/notebooks.md
   - docs/guides/programs.md
   - docs/guides/key-value-store.md
+  - docs/guides/actors.md
 - Use and watch it from any client:
   - docs/start/watching.md
   - docs/start/kubectl.md
@@ -110,7 +111,9 @@ nav:
     - docs/reference/api/simulation.md
     - docs/reference/api/types.md
   - docs/reference/lifecycle.md
+  - docs/reference/actor-behaviour.md
   - docs/reference/program-rules.md
+  - docs/reference/host-resources.md
   - docs/reference/client-behaviour.md
   - docs/reference/diagnostics.md
   - docs/reference/workload-files.md

@@ -1,7 +1,8 @@
 """Subscribes an actor to the objects of one kind."""
 
-from dataclasses import dataclass
 from typing import Any, Generic
+
+from msgspec import Struct
 
 from kube.actors.runtime.ask import Ticket
 from kube.actors.runtime.context import Context
@@ -12,16 +13,14 @@ from kube.client.kinds import Kind, T
 from kube.client.typed import Selector, TypedClient
 
 
-@dataclass(frozen=True, slots=True)
-class Added(Generic[T]):
+class Added(Struct, Generic[T], frozen=True):
     """An object existed when the subscription began, was created, or has begun to match the selectors."""
 
     object: T
     """The object."""
 
 
-@dataclass(frozen=True, slots=True)
-class Modified(Generic[T]):
+class Modified(Struct, Generic[T], frozen=True):
     """An object has changed."""
 
     object: T
@@ -30,16 +29,14 @@ class Modified(Generic[T]):
     """The object before the change."""
 
 
-@dataclass(frozen=True, slots=True)
-class Deleted(Generic[T]):
+class Deleted(Struct, Generic[T], frozen=True):
     """An object was deleted, or no longer matches the selectors."""
 
     object: T
     """The object's last known state."""
 
 
-@dataclass(frozen=True, slots=True)
-class Synced:
+class Synced(Struct, frozen=True):
     """The subscription has sent all objects that existed when it began."""
 
     kind: Kind[Any]

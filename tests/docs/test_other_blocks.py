@@ -26,7 +26,10 @@ BLOCKS = [block for document in DOCUMENTS for block in blocks(document)]
 
 # Each entry is a page's name, and a string that only one of its blocks contains.
 TESTED_IN = {
-    "actors/runtime/test_documentation.py": ["actors: 3 handled"],
+    "actors/runtime/test_documentation.py": [
+        *("actor-behaviour: 3 handled", "actors: # fewest_pods.py", "actors: first runs on"),
+        *("actors: # failing_system.py", "actors: /poller failed"),
+    ],
     "dashboard/test_control_plane.py": ["dashboard: # elections.py"],
     "docs/test_kind.py": ["kind: --skip-docker-build"],
     "docs/test_messages.py": ["scheduler: Invalid value", "scheduler: 0/3 nodes", "scheduler: highest score"],

@@ -58,6 +58,7 @@ class ActorCell:
         """Stops and restarts run in the context of the first start, whoever causes them."""
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._started: Reply[bool] = Reply()
+        self.children: Supervisor | None = None
         self._backoff: Timer | None = None
         actor = self._create_actor()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, self.path)
@@ -120,7 +121,7 @@ class ActorCell:
 
     def _attach_actor(self, actor: Behavior[Any]) -> None:
         self.instance = ActorInstance(self.system, self, actor)
-        self.children: Supervisor | None = None
+        self.children = None
         actor._attach_to_cell(self)  # noqa: SLF001  # internal to the runtime
 
     # Events
@@ -295,7 +296,7 @@ class Supervisor:
     def _add_child(
         self,
         factory: Callable[[], Behavior[Any]],
-        name: str,
+        name: object,
         restart: Restart,
         mailbox: MailboxSpec | None,
         *,

@@ -1,8 +1,9 @@
 """Timers and monitors: the messages that an actor instance orders for itself, and that end with it."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
+
+from msgspec import Struct
 
 from kube.actors.runtime.ask import Ticket
 from kube.actors.runtime.mailbox import Mailbox
@@ -12,8 +13,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.timers import Timer, TimerScheduler
 
 
-@dataclass(frozen=True, slots=True)
-class Terminated:
+class Terminated(Struct, frozen=True):
     """The message that `Context.monitor` sends when an actor has stopped permanently."""
 
     ref: Ref[Any]
