@@ -297,6 +297,8 @@ class ClusterApiServer:
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
         from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
 
+        if self._server is None and (self.url or self._config.listen):
+            raise RuntimeError("the cluster is not running")
         if not self.url:
             raise RuntimeError("the cluster is not listening: pass listen=(host, port)")
         pair = self._administrator()

@@ -11,7 +11,7 @@ class ClusterCleanup:
 
     def __init__(self) -> None:
         self.background = AsyncExitStack()
-        """The dashboard, and the steps of the start that are still blocked."""
+        """The dashboard, unfinished changes, and the steps of the start that are still blocked."""
         self.pods = AsyncExitStack()
         self.application = AsyncExitStack()
         """The host's actors. Like the pods, they can still use the client and the store."""

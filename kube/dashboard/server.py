@@ -33,6 +33,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
+from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.dashboard import applications, objects
 from kube.dashboard.interface import RunningCluster
 from kube.why.answer import PodAnswer, why
@@ -107,7 +108,7 @@ class Dashboard:
 
     async def stop(self) -> None:
         """Stops serving the page."""
-        await self._server.stop()
+        await finish_despite_cancellation(self._server.stop(), name="dashboard")
 
     async def handle(self, request: HttpRequest) -> HandlerResponse:
         try:

@@ -117,6 +117,8 @@ Target: TypeAlias = Kind[T] | T | Mapping[str, Any]
 Predicate = Callable[[T], object] | str
 """What ``Client.wait_for`` waits for: a function of the object, or the name of a condition or phase."""
 
+_CLOSE_GRACE_SECONDS: Final = 10.0
+"""A program may stop its cluster first, and then cancel its controllers. That is not an error."""
 _METHOD_SUGGESTIONS: Final = {
     "drain": "Cluster.drain(node)",
     "emit": "record_event(obj, reason, message)",
@@ -171,6 +173,7 @@ class Client(TypedClient):
         self._webhooks = webhooks
         self._logged_warnings: LruCache[str, bool] = LruCache(256)
         self._pending_calls: PendingCalls = {}
+        self._close_callbacks: list[Callable[[], None]] = []
         self._is_closed = False
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
@@ -208,8 +211,31 @@ class Client(TypedClient):
         await finish_despite_cancellation(self._close(), name="client")
 
     async def _close(self) -> None:
+        while self._close_callbacks:
+            self._close_callbacks.pop()()
         await cancel_calls(self._pending_calls)
         await self.transport.aclose()
+
+    @asynccontextmanager
+    async def _while_open(self) -> AsyncIterator[None]:
+        """Ends a block that would retry forever with ClientClosedError, soon after the client has closed."""
+
+        def expire() -> None:
+            scope.reschedule(asyncio.get_running_loop().time() + _CLOSE_GRACE_SECONDS)
+
+        if self._is_closed:
+            raise ClientClosedError
+        try:
+            async with asyncio.timeout(None) as scope:
+                self._close_callbacks.append(expire)
+                yield
+        except TimeoutError:
+            if scope.expired():
+                raise ClientClosedError from None
+            raise
+        finally:
+            if expire in self._close_callbacks:
+                self._close_callbacks.remove(expire)
 
     async def __aenter__(self) -> Self:
         return self

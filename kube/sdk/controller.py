@@ -253,9 +253,14 @@ class Operator:
         webhook_listen: tuple[str, int] | None = None,
         cert_dir: str | os.PathLike[str] | None = None,
     ) -> None:
-        """Runs the operator until the task is cancelled. See ``running`` for the arguments."""
+        """Runs the operator until the task is cancelled. See ``running`` for the arguments. Raises
+        ConnectionFailedError if it is still running ten seconds after its client has closed.
+        """
         _require_async_client(client)
-        async with self._start(client, lease, listen, webhook_listen, cert_dir) as group:
+        async with (
+            self._start(client, lease, listen, webhook_listen, cert_dir) as group,
+            client._while_open(),  # noqa: SLF001  # internal API
+        ):
             await group.system.wait()
 
     def main(
@@ -305,7 +310,8 @@ class Operator:
                 await self._wait_for_new_versions(client, listen)
             plans = [await each._resolve(client) for each in self._controllers]  # noqa: SLF001  # this module's class
             group = ControllerGroup(plans, client, has_webhooks=bool(self._hooks))
-            await group.start(parts, lease, listen)
+            async with client._while_open():  # noqa: SLF001  # internal API
+                await group.start(parts, lease, listen)
             yield group
         finally:
             await finish_despite_cancellation(parts.aclose(), name="operator")

@@ -5,7 +5,8 @@ import inspect
 import os
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, contextmanager
+from concurrent.futures import CancelledError
+from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self
 
@@ -36,6 +37,8 @@ class LoopThread:
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid: int | None = None
+        self._lock = threading.RLock()
+        """Keeps another thread from submitting a call to a loop that will never run it."""
 
     @property
     def is_in_forked_child(self) -> bool:
@@ -64,7 +67,8 @@ class LoopThread:
             yield
         finally:
             if not self.is_in_forked_child:
-                self._loop = self._pid = None
+                with self._lock:
+                    self._loop = self._pid = None
                 loop.call_soon_threadsafe(ending.set)
                 self._thread.join()
 
@@ -81,16 +85,21 @@ class LoopThread:
                 return None, error
 
         self.check_process()
-        if self._loop is None:
-            raise RuntimeError("the cluster is not running: use it inside its with block or its test")
-        if threading.current_thread() is self._thread:
+        if self._loop is not None and threading.current_thread() is self._thread:
             raise RuntimeError(
                 "a blocking method was called on the cluster's own thread, where it would wait forever. "
                 "A predicate of wait_for runs there: let it look only at its argument"
             )
-        future = asyncio.run_coroutine_threadsafe(run(), self._loop)
+        with self._lock:
+            if self._loop is None:
+                raise RuntimeError("the cluster is not running: use it inside its with block or its test")
+            future = asyncio.run_coroutine_threadsafe(run(), self._loop)
         try:
             result, error = future.result()
+        except CancelledError:
+            if self._loop is None:
+                raise RuntimeError("the cluster was stopped during this call") from None
+            raise
         finally:
             future.cancel()  # stops the call after Ctrl-C or a test timeout
         if error is not None:
@@ -162,7 +171,10 @@ class BlockingStream(BlockingProxy, Generic[T]):
 
     def __enter__(self) -> Self:
         if isinstance(self._target, AbstractAsyncContextManager):
-            self._call("__aenter__")
+            with ExitStack() as undo:  # Ctrl-C may arrive when the stream has just opened
+                undo.callback(self.close)
+                self._call("__aenter__")
+                undo.pop_all()
         return self
 
     def __exit__(self, *_: object) -> None:

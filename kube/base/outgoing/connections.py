@@ -1,11 +1,13 @@
 """Pools of HTTP connections, direct or through a proxy. This module is slow to import, because aiohttp takes 0.2 s."""
 
+import asyncio
 import selectors
 import socket
 import ssl
 from base64 import b64encode
 from collections.abc import Awaitable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, TypeVar, cast
 from urllib.parse import unquote, urlsplit
 from weakref import WeakSet
@@ -60,11 +62,22 @@ class _CheckingConnector(aiohttp.TCPConnector):
     ) -> aiohttp.connector.Connection:
         while True:
             connection = await super().connect(req, *arguments, **keywords)
+            loop = asyncio.get_running_loop()
+            connection.add_callback(partial(loop.call_soon, _abort_if_closing, connection.transport))  # type: ignore[arg-type]  # the result is ignored
             # aiohttp repeats a GET, and a new connection may be readable because of TLS session tickets.
             if req.method == "GET" or connection.protocol not in self._used or _is_idle(connection):
                 self._used.add(connection.protocol)
                 return connection
             connection.close()
+
+
+def _abort_if_closing(transport: asyncio.Transport | None) -> None:
+    """After a cancelled request, asyncio would keep the socket until the server confirms the end of the TLS
+    session, even beyond the close of the pool.
+    """
+    with suppress(AttributeError):  # some versions of Python raise this if the transport was closed twice
+        if transport is not None and transport.is_closing():
+            transport.abort()
 
 
 def _is_idle(connection: aiohttp.connector.Connection) -> bool:
@@ -123,6 +136,8 @@ class ConnectionPool:
     async def aclose(self) -> None:
         while self._sessions:
             await self._sessions.popitem()[1].close()
+            for _ in range(2):  # one iteration aborts a released connection, and the next closes its socket
+                await asyncio.sleep(0)
 
     async def _translate_errors(self, request: Awaitable[T]) -> T:
         try:

@@ -7,7 +7,7 @@ version 5.
 
 import asyncio
 from collections.abc import AsyncGenerator, Iterator
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import errors, serializer
@@ -44,12 +44,23 @@ class HTTPPodStreams:
     def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
         return self._transport.stream(_encode_stream_request(request), request)
 
+    @asynccontextmanager
+    async def _connect(
+        self, request: Request, protocols: tuple[str, ...]
+    ) -> "AsyncGenerator[ClientWebSocketResponse]":
+        outgoing = _encode_stream_request(request)
+        async with (
+            self._transport,
+            await self._transport.open_websocket(outgoing, request, protocols) as socket,
+        ):
+            yield socket
+
     async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
         received = {channel: bytearray() for channel in (_STDOUT, _STDERR, _STATUS)}
-        socket = await self._transport.open_websocket(
-            _encode_stream_request(request), request, (_V5,) if stdin else (_V5, _V4)
-        )
-        async with socket, TaskOwner("exec") as tasks:
+        async with (
+            self._connect(request, (_V5,) if stdin else (_V5, _V4)) as socket,
+            TaskOwner("exec") as tasks,
+        ):
             if stdin:
                 tasks.start(_send_stdin(socket, stdin), name="stdin")
             async for message in socket:
@@ -60,7 +71,6 @@ class HTTPPodStreams:
     async def forward_port(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        socket = await self._transport.open_websocket(_encode_stream_request(request), request, (_V4,))
         skipped = {_DATA: 2, _ERROR: 2}  # each channel starts with the two-byte port number
         refusal, count = b"", 0
 
@@ -88,7 +98,7 @@ class HTTPPodStreams:
                     else:
                         await write_and_drain(writer, data)
 
-        async with socket, TaskOwner("port-forward") as tasks:
+        async with self._connect(request, (_V4,)) as socket, TaskOwner("port-forward") as tasks:
             receiving = tasks.start(receive(), name="receive")
             tasks.start(pump_to_websocket(), name="send")
             await wait_for_task(receiving)

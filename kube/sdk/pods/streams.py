@@ -136,4 +136,4 @@ async def forward_local_port(streams: PodStreams, request: Request, port: int) -
                 error.add_note(failure)
             raise
         finally:
-            await acceptor.aclose()
+            await finish_despite_cancellation(acceptor.aclose(), name="port-forward")
