@@ -208,7 +208,7 @@ class BlockingClient(BlockingProxy):
         namespace: str | None = None,
         tail_lines: int | None = None,
     ) -> BlockingStream[str]:
-        """Streams the log line by line, without line terminators, until the container exits. The arguments are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started."""
+        """Streams the log line by line, without line terminators, until the container exits. The arguments are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started. A timeout around a read loses no line."""
     @overload
     def get(
         self,

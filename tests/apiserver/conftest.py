@@ -1,6 +1,7 @@
 """The core of an API server over a store with one member, for the tests of this folder."""
 
 from collections.abc import AsyncIterator, Callable
+from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -32,6 +33,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.clock import FakeClock
+from tests.counts import restoring_counts
 from tests.leftovers import assert_store_released, leaving_nothing
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
@@ -138,9 +140,8 @@ async def server(
     factory: StorageFactory, table: ResourceTable, clock: FakeClock, admission: AdmissionChain
 ) -> AsyncIterator[Server]:
     server = Server(factory, table, clock, admission)
-    yield server
-    await server.client.aclose()
-    await server.verbs.aclose()
+    async with aclosing(server.verbs), restoring_counts(), aclosing(server.client):
+        yield server
 
 
 @pytest.fixture

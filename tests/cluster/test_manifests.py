@@ -11,7 +11,8 @@ from kube import ApiError, Cluster
 from kube.cluster.manifests import ManifestRecord, ManifestUpdate
 from kube.cluster.start import StartupTaskRunner
 from tests.cluster.harness import create_cluster, on_virtual_time
-from tests.cri.programs.workloads import build_pod, idle
+from tests.cri.programs.workloads import build_deployment, build_pod, idle
+from tests.sdk.sites import Site, site
 
 INVALID = "{apiVersion: v1, kind: Secret, metadata: {name: In_valid}}"
 ABSENT_WEBHOOK = """{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration,
@@ -24,10 +25,12 @@ def build_setting(name, value):
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": {"value": value}}}
 
 
-async def start(cluster, *source, place="", has_data=True):
+async def start(cluster, *source, place="", has_data=True, kubectl=""):
     async with aclosing(StartupTaskRunner()) as steps:
         steps.has_data = has_data
-        update = ManifestUpdate(cluster.client, ManifestRecord(cluster.store, place, bool(place)), source)
+        update = ManifestUpdate(
+            cluster.client, ManifestRecord(cluster.store, place, bool(place)), source, kubectl=kubectl
+        )
         if has_data:
             await update.apply_before_pods_start()
         await update.finish(steps)
@@ -169,3 +172,50 @@ async def test_a_restart_waits_for_a_conversion_webhook(caplog):
         for name in ("old", "new"):
             await start(cluster, crd, {"apiVersion": "a.io/v2", "kind": "Site", "metadata": {"name": name}})
     assert caplog.text.count("not applied yet") == 2
+
+
+@on_virtual_time
+async def test_no_deletion_is_advised_for_what_the_manifests_still_need_or_never_defined(caplog):
+    volume = """{apiVersion: v1, kind: PersistentVolume, metadata: {name: data, namespace: shop},
+      spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: /data}}}"""
+    namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}"
+    contents = ["{apiVersion: v1, kind: Secret, metadata: {name: a, namespace: shop}}", site("a")]
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, volume, namespace, Site, *contents, *map(build_setting, "ab", "11"))
+        await cluster.client.delete("configmap/a")
+        await cluster.client.create(build_setting("a", "other"))
+        for _ in range(2):
+            await start(cluster, volume.replace(", namespace: shop", ""), *contents)
+    assert re.findall(r'client.delete\("(.*?)"', caplog.text) == ["configmap/b"] * 2
+
+
+@on_virtual_time
+async def test_a_record_without_uids_is_still_read(caplog):
+    async with create_cluster(nodes=0) as cluster:
+        await cluster.client.apply([build_setting(name, "1") for name in "ab"])
+        await cluster.store.put(
+            b"/kube-actors/manifest-objects/", b'[["configmap","default","a"],["configmap","default","b"]]'
+        )
+        await start(cluster, build_setting("a", "1"))
+    assert re.findall(r'client.delete\("(.*?)"', caplog.text) == ["configmap/b"]
+
+
+@pytest.mark.parametrize("version", [None, "1.34"])
+@on_virtual_time
+async def test_under_a_full_quota_only_an_immutable_change_gets_the_advice_to_delete(version, caplog):
+    quota = """{apiVersion: v1, kind: ResourceQuota, metadata: {name: q},
+      spec: {hard: {count/jobs.batch: "1", count/deployments.apps: "1"}}}"""
+    job = """{apiVersion: batch/v1, kind: Job, metadata: {name: j},
+      spec: {template: {spec: {restartPolicy: Never, containers: [{name: c, image: first}]}}}}"""
+    deployment = build_deployment(1)
+    async with create_cluster(nodes=0, controllers=["resourcequota"], kubernetes_version=version) as cluster:
+        await start(cluster, job, deployment, quota)
+        await cluster.client.wait_for(
+            "resourcequota/q", lambda each: list(each.status.used.values()) == ["1", "1"]
+        )
+        deployment["spec"]["strategy"] = {"type": "Recreate"}
+        await start(cluster, job.replace("first", "second"), deployment, quota, kubectl="kubectl")
+        with pytest.raises(ApiError, match="image: Required"):
+            await start(cluster, job.replace("first", '""'), deployment, quota, kubectl="kubectl")
+    assert re.findall(r"kubectl delete (\S+)", caplog.text) == ["job.batch/j"]
+    assert re.search("deployment.apps/web is not updated .*rollingUpdate", caplog.text)

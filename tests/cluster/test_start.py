@@ -59,3 +59,18 @@ async def test_the_timeout_of_a_first_start_names_the_node_that_is_late():
     cluster.loopback.call = hang_for_one_node
     with pytest.raises(TimeoutError, match="node node-1 is not registered"):
         await cluster.start()
+
+
+@on_virtual_time
+async def test_the_timeout_starts_again_after_a_pause():
+    async def start():
+        async with steps.limit_time(STARTUP_TIMEOUT_SECONDS):
+            with steps.pause_timeout():
+                await asyncio.sleep(1000)
+            await asyncio.sleep(1000)
+
+    steps, loop = StartupTaskRunner(), asyncio.get_running_loop()
+    began = loop.time()
+    with pytest.raises(TimeoutError, match="not ready within"):
+        await start()
+    assert loop.time() - began == pytest.approx(1000 + STARTUP_TIMEOUT_SECONDS)

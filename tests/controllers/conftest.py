@@ -46,6 +46,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.initializers import INITIALIZERS
 from kube.simulation.loop import run
 from kube.store.local import LocalStore, StoreConfig
+from tests.counts import restoring_counts
 from tests.leftovers import assert_store_released, leaving_nothing
 
 sys.path.append(str(Path(__file__).parent))
@@ -205,10 +206,11 @@ async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
         client = TypedClient(transport)
         await client.create(Namespace(metadata=ObjectMeta(name="default")))
         cluster = Cluster(system, client, clock)
-        yield cluster
-        await cluster.remembers_what_is_there()
-        await cluster.aclose()
-        await transport.aclose()
+        async with restoring_counts():
+            yield cluster
+            await cluster.remembers_what_is_there()
+            await cluster.aclose()
+            await transport.aclose()
         await verbs.aclose()
         await factory.aclose()
         assert_store_released(store)

@@ -119,3 +119,18 @@ async def test_a_coroutine_that_expects_its_own_process_gets_a_hint():
         for name, hint in hints.items():
             log = await cluster.client.logs(await cluster.client.wait_for("pod", name, "Failed"))
             assert hint in log if hint else "Hint" not in log
+
+
+@on_virtual_time
+async def test_the_log_of_a_failed_job_is_that_of_its_last_attempt():
+    async def fail(pod):
+        pod.log(next(attempts))
+        await asyncio.sleep(2)  # creation times have whole seconds
+        return 1
+
+    attempts = iter("123")
+    job = """{apiVersion: batch/v1, kind: Job, metadata: {name: a}, spec: {backoffLimit: 2,
+      template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}}"""
+    async with Cluster(clock=LoopClock(1_800_000_000), programs={"a": fail}, manifests=job) as cluster:
+        await cluster.client.wait_for("job/a", "Failed", timeout=600)
+        assert [line async for line in cluster.client.follow_logs("job/a")] == ["3"]

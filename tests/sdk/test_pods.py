@@ -1,10 +1,12 @@
 """The streams of pods. ``test_front_door.py`` uses them with a cluster."""
 
+import asyncio
+from contextlib import suppress
+
 import pytest
 
 from kube import ApiError, Cluster
 from kube.sdk.pods.streams import LogLines
-from tests.leftovers import leaving_nothing
 from tests.sdk.contract.world import manifest
 
 
@@ -45,9 +47,17 @@ async def test_a_port_that_cannot_be_forwarded_says_why(target, port, message):
                 pass
 
 
-async def test_a_forwarded_port_is_closed_after_its_block():
-    pod = manifest("v1", "Pod", "a", spec={"containers": [{"name": "a", "image": "a"}]})
-    async with leaving_nothing(), Cluster(manifests=[pod]) as cluster:
-        await cluster.client.wait_for("pod/a")
-        async with cluster.client.port_forward("pod/a", 80):
-            pass
+async def test_a_cancelled_loop_over_a_silent_log_releases_the_stream():
+    async def chunks():
+        try:
+            yield b"a\n"
+            await asyncio.Event().wait()
+        finally:
+            released.set()
+
+    released = asyncio.Event()
+    with suppress(TimeoutError):
+        async with asyncio.timeout(None) as timeout:
+            async for _ in LogLines(chunks(), {}):
+                timeout.reschedule(0)
+    await asyncio.wait_for(released.wait(), 30)

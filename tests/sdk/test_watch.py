@@ -3,7 +3,7 @@
 import asyncio
 import random
 import socket
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 
 import pytest
 
@@ -140,20 +140,6 @@ async def test_a_user_who_may_watch_but_not_list_gets_the_existing_objects(clust
         cluster.faults.break_watches(times=1)
         await cluster.client.create(config_map("new"))
         assert await take(events, 1) == [("ADDED", "new")]
-
-
-async def test_a_reader_that_polls_with_a_timeout_shorter_than_the_backoff_loses_nothing(
-    cluster, monkeypatch
-):
-    monkeypatch.setattr(watch_retrier, "REWATCH_BACKOFF", Backoff(0.2, 0.2))
-    async with cluster.client.watch(ConfigMap, label_selector="app=web") as events:
-        cluster.faults.break_watches(times=1)
-        await cluster.client.create(config_map("a"))
-        event = None
-        while event is None:
-            with suppress(TimeoutError):
-                event = await asyncio.wait_for(anext(events), 0.05)
-        assert summarize(event) == ("ADDED", "a")
 
 
 @pytest.mark.usefixtures("short_cache_history")

@@ -11,7 +11,7 @@ from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingK
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
 from kube.apiserver.webhook.review import ReviewWebhook
-from kube.base.callbacks import require_non_async_function
+from kube.base.callbacks import require_plain_callback
 from kube.base.durations import Seconds, WholeSeconds, convert_duration_fields
 from kube.base.settings import check_fields, warn_if_negative
 
@@ -56,7 +56,8 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "webhook_seconds", whole=("max_token_seconds",))
-        require_non_async_function("changes", self.changes)
+        if self.changes:
+            require_plain_callback("changes", self.changes)
         check_fields(self)
         warn_if_negative(self, "max_token_seconds", "webhook_seconds")
 

@@ -44,6 +44,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
+from tests.counts import restoring_counts
 
 FLOWS = "flowcontrol.apiserver.k8s.io"
 TOKENS = {
@@ -165,7 +166,7 @@ async def api(server, admission) -> AsyncIterator[Api]:
     )
     http = HttpServer(front.handle, tls=None)
     await http.start()
-    async with aiohttp.ClientSession() as session:
+    async with restoring_counts(), aiohttp.ClientSession() as session:
         yield Api(session, http.url, backend, policy, health, http, server)
     await http.stop()
     await backend.aclose()

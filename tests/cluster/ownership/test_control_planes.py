@@ -20,6 +20,7 @@ from kube.cluster.ownership.control_planes import (
     NODE_KEY_PREFIX,
     ControlPlaneRegistration,
     ControlPlaneRegistry,
+    _inherit_nodes,
 )
 from kube.store.errors import NoSpaceError
 from tests.cluster.harness import EPOCH, NO_SPACE, on_virtual_time, open_virtual_store
@@ -227,3 +228,10 @@ async def test_an_undisputed_claim_reads_at_most_the_registry(names, keys):
         store.range = Mock(wraps=store.range)
         await own.claim_nodes([KubeletConfig(node_name=name) for name in names])
         assert [each.args[0] for each in store.range.mock_calls] == keys
+
+
+def test_after_many_restarts_the_newest_predecessors_are_kept():
+    last = None
+    for identity in "abcdefg":
+        last = _inherit_nodes(ControlPlaneRegistration(identity=identity, place="here"), last, 0, ())
+    assert last.predecessors == ("f", "e", "d", "c")

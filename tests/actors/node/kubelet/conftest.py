@@ -40,6 +40,7 @@ from kube.sdk.client import Client
 from kube.store.local import LocalStore, StoreConfig
 from tests.apiserver.strategies import strategy_of
 from tests.clock import FakeClock
+from tests.counts import restoring_counts
 from tests.leftovers import assert_store_released, leaving_nothing
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
@@ -167,8 +168,8 @@ async def client() -> AsyncIterator[Client]:
             install_resource(registry, row, factory.storage, strategy_of(row))
         verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(3))
         client = Client(LocalTransport(verbs, ADMIN), resources=table)
-        yield client
-        await client.aclose()
+        async with restoring_counts(), client:
+            yield client
         await verbs.aclose()
         await factory.aclose()
         assert_store_released(store)
