@@ -4,10 +4,9 @@ An `ActorCell` is one actor across its restarts, and a `Supervisor` holds the ce
 """
 
 import asyncio
-from collections.abc import Callable, Container, Coroutine
+from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
-from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from kube.actors.runtime.ask import Reply
@@ -19,6 +18,7 @@ from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.lifecycle import Action, Child, Instruction, SupervisorCore
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
+from kube.actors.runtime.shutdown import Shutdown, Wait
 from kube.actors.runtime.supervision import ActorState, Restart, Supervision
 from kube.base.callbacks import call_host_function, is_host_code, require_plain_callback
 from kube.base.chance import SeededRandom
@@ -59,6 +59,7 @@ class ActorCell:
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._started: Reply[bool] = Reply()
         self.children: Supervisor | None = None
+        self._shutdown: Shutdown | None = None
         self._backoff: Timer | None = None
         actor = self._create_actor()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, self.path)
@@ -143,8 +144,13 @@ class ActorCell:
             get_logger(__name__).info("restarted", actor=self.path, restarts=self.info.restarts)
 
     def stop(self, *, drain: bool = False) -> None:
-        """Begins to stop the actor permanently."""
+        """Stops the actor permanently, as far as that needs no wait. No plain handler or hook may be running."""
         self._supervisor.execute(self._core.stop(self.child, drain=drain))
+        if self._shutdown is not None:
+            self._shutdown.begin()
+
+    def on_drained(self) -> None:
+        self._supervisor.execute(self._core.stop(self.child))
 
     def finish(self, *, drain: bool = False) -> None:
         """Implements `Context.stop`."""
@@ -183,7 +189,8 @@ class ActorCell:
             case Action.CLOSE_MAILBOX:
                 self.mailbox.close(self.child.failure)
             case Action.SHUT_DOWN:
-                self._variables.copy().run(self._shut_down)
+                steps = self.instance.shut_down(self.child.failure, self._stop_children())
+                self._shutdown = Shutdown(steps, self._variables.copy(), self.start_task, self._on_shut_down)
             case Action.BACK_OFF:
                 call_later = self.system.timers.call_later
                 self._backoff = self._variables.copy().run(call_later, instruction.seconds, self._end_backoff)
@@ -195,19 +202,12 @@ class ActorCell:
             case Action.REMOVE:
                 self._remove()
 
-    def _shut_down(self, *, is_retry: bool = False) -> None:
-        task = self.start_task(self.instance.shut_down(self.child.failure, self._stop_children), "stop")
-        task.add_done_callback(partial(self._on_shut_down, is_retry=is_retry))
-
-    async def _stop_children(self) -> None:
+    def _stop_children(self) -> Iterator[Wait]:
         if self.children is not None:
-            await self.children.close()
+            yield self.children.close
 
-    def _on_shut_down(self, task: "asyncio.Task[None]", *, is_retry: bool) -> None:
-        error = asyncio.CancelledError() if task.cancelled() else task.exception()
-        if error is not None and not is_retry:  # the program may have cancelled all tasks of its loop
-            self._shut_down(is_retry=True)
-            return
+    def _on_shut_down(self, error: BaseException | None) -> None:
+        self._shutdown = None
         self._supervisor.execute(self._core.on_shut_down(self.child))
         if error is not None:
             self.log.error("actor did not stop completely", exc_info=error)

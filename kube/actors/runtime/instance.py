@@ -1,7 +1,7 @@
 """One instance of an actor, from `on_start` to its last hook. It owns its handlers, tasks and timers."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import copy_context
 from functools import partial
 from typing import Any, Final, Protocol, TypeVar
@@ -10,6 +10,7 @@ from kube.actors.runtime.behavior import Behavior
 from kube.actors.runtime.deadlocks import ACTOR, HANDLING
 from kube.actors.runtime.errors import ActorFailedError, ActorStoppedError
 from kube.actors.runtime.notifications import Notifications
+from kube.actors.runtime.shutdown import Wait
 from kube.actors.runtime.turns import DispatcherOwner, MessageDispatcher
 from kube.base.callbacks import call_host_function, is_host_code
 from kube.base.clock import Clock
@@ -75,38 +76,38 @@ class ActorInstance:
         self.count_queued: Callable[[], int] | None = None
         self.count_requests: Callable[[], int] | None = None
         self._hook: asyncio.Task[None] | None = None
-        self._has_called_last_hook = False
 
     def start(self, on_started: Callable[[], None]) -> None:
         """Runs `on_start`, and then either calls ``on_started`` or fails the cell."""
         self._call_hook(self.actor.on_start, "on_start", on_started, self._cell.fail)
 
-    async def shut_down(
-        self, error: BaseException | None, stop_children: Callable[[], Awaitable[None]]
-    ) -> None:
-        """Ends the handler, the timers, the tasks and the children in turn, and then runs the last hook. After a
-        failure, the handler is cancelled at once. If the call is interrupted, another one continues the work.
+    def shut_down(self, error: BaseException | None, stop_children: Iterator[Wait]) -> Iterator[Wait]:
+        """Ends the handler, the timers, the tasks and the children in turn, and then runs the last hook.
+
+        It yields each wait to the caller, so that an idle actor stops without a task or a loop iteration.
         """
+        if self.tasks.closed:  # the factory has failed to create a successor
+            return
         turns, seconds = self.turns, to_seconds(self.actor.stop_timeout, "stop_timeout")
-        if not self._has_called_last_hook:
-            starting, self._hook = self._hook, None
-            await self._wait_or_cancel(starting, "on_start", 0, seconds)
-            await self._wait_or_cancel(turns.handler, "handler", seconds if error is None else 0, seconds)
-            if turns.is_drained:
-                await self._wait([each.future for each in turns.unanswered if each.future], seconds)
-            reason = ActorStoppedError(self._path) if error is None else ActorFailedError(self._path, error)
-            turns.fail_pending_asks(reason)
-            self.tasks.closed = True
-            self.notifications.close()
-            await self._cancel(self.tasks.running(), self._path, seconds)
-            self._cell.mailbox.withdraw_own_messages()  # a task may have sent more while it was cancelled
-            await stop_children()
-            self._has_called_last_hook = True
-            hook = self.actor.on_stop if error is None else partial(self.actor.on_failure, error)
-            self._call_hook(hook, "last hook", lambda: None, self._log_failed_last_hook)
-        last, self._hook = self._hook, None
-        await self._wait_or_cancel(last, "on_stop" if error is None else "on_failure", seconds, seconds)
+        yield from self._finish_or_cancel(self._take_hook(), "on_start", 0, seconds)
+        yield from self._finish_or_cancel(turns.handler, "handler", seconds if error is None else 0, seconds)
+        if turns.is_drained and turns.unanswered:
+            yield partial(self._wait, [each.future for each in turns.unanswered if each.future], seconds)
+        reason = ActorStoppedError(self._path) if error is None else ActorFailedError(self._path, error)
+        turns.fail_pending_asks(reason)
+        self.tasks.closed = True
+        self.notifications.close()
+        yield from self._cancel(self.tasks.running(), self._path, seconds)
+        yield from stop_children
+        hook = self.actor.on_stop if error is None else partial(self.actor.on_failure, error)
+        self._call_hook(hook, "last hook", lambda: None, self._log_failed_last_hook)
+        name = "on_stop" if error is None else "on_failure"
+        yield from self._finish_or_cancel(self._take_hook(), name, seconds, seconds)
         self._cell.mailbox.handling = None
+
+    def _take_hook(self) -> "asyncio.Task[None] | None":
+        task, self._hook = self._hook, None
+        return task
 
     def _call_hook(
         self,
@@ -144,13 +145,16 @@ class ActorInstance:
     def _log_failed_last_hook(self, error: BaseException) -> None:
         get_logger(USER).error("on_stop failed", actor=self._path, exc_info=error)
 
-    async def _wait_or_cancel(
+    def _finish_or_cancel(
         self, task: "asyncio.Task[None] | None", part: str, seconds: float, cleanup_seconds: float
-    ) -> None:
+    ) -> Iterator[Wait]:
         """Waits for a handler or hook, and cancels it after ``seconds``. Even with 0, it gets to start."""
-        if task is None or await self._wait([task], seconds):
+        if task is None:
             return
-        await self._cancel([task], task.get_name(), cleanup_seconds)
+        yield partial(self._wait, [task], seconds)
+        if task.done():
+            return
+        yield from self._cancel([task], task.get_name(), cleanup_seconds)
         log = self._cell.log
         if seconds > 0:
             log.warning("actor did not stop in time, and was cut short", cancelled=part, stop_timeout=seconds)
@@ -159,10 +163,14 @@ class ActorInstance:
             write = log.warning if is_host_code(self.actor) else log.info
             write("actor ends, and was cut short", cancelled=part)
 
-    async def _cancel(self, tasks: "list[asyncio.Task[Any]]", name: str, seconds: float) -> None:
+    def _cancel(self, tasks: "list[asyncio.Task[Any]]", name: str, seconds: float) -> Iterator[Wait]:
         """Cancels tasks, newest first. Those that outlast ``seconds`` are aborted, and reported as ``name``."""
         for task in reversed(tasks):
             task.cancel(f"{self._path} closes")
+        if tasks:
+            yield partial(self._wait_or_abort, tasks, name, seconds)
+
+    async def _wait_or_abort(self, tasks: "list[asyncio.Task[Any]]", name: str, seconds: float) -> None:
         await self._wait(list(tasks), max(seconds, 0) + _GRACE_SECONDS)
         for _ in range(_CLEANUP_ITERATIONS):
             if all(task.done() for task in tasks):
@@ -171,14 +179,14 @@ class ActorInstance:
         self._system.left_over.append(name)
         await abort_tasks([task for task in tasks if not task.done()])
 
-    async def _wait(self, futures: "list[asyncio.Future[Any]]", seconds: float) -> bool:
-        """Returns whether the futures are done within ``seconds`` and before the system's deadline."""
-        if not futures:
-            return True
-        done = asyncio.gather(*futures, return_exceptions=True)
+    async def _wait(self, futures: "list[asyncio.Future[Any]]", seconds: float) -> None:
+        """Waits for the futures for at most ``seconds``, and not beyond the system's deadline."""
+        pending = [each for each in futures if not each.done()]
+        if not pending:
+            return
+        done = pending[0] if len(pending) == 1 else asyncio.gather(*pending, return_exceptions=True)
         # The wait has steps because a later `ActorSystem.stop` may set the deadline.
         while not await wait_for_task(done, min(seconds, _GRACE_SECONDS)):
             seconds -= _GRACE_SECONDS
             if seconds <= 0 or asyncio.get_running_loop().time() >= self._system.stop_deadline:
                 break
-        return all(each.done() for each in futures)
