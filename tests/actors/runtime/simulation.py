@@ -218,6 +218,9 @@ class Probe(Actor):
             case 6 | 7 | 8:
                 tick, start = Tick(self), self.rng.choice([self.context.after, self.context.every])
                 self.timers.append((tick, start(self.rng.choice([0.1, 0.5]), tick)))
+            case 14 | 15 | 16 | 17:
+                for _ in range(2):
+                    self.context.after(0.01, Tick(self))
             case 9:
                 self.cancel_timers()
             case 10 | 11 | 12:
