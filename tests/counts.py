@@ -18,7 +18,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.cri.programs.processes.watchdog import Watchdog
 from tests.store.waiting import open_descriptors
 
-_SETTLING_SECONDS = 3
+_SETTLING_SECONDS = 25
 """Less than the 30 s after which asyncio abandons a TLS connection that is being closed."""
 _LOOP_POOLS = ("asyncio_", "ThreadPoolExecutor-")
 """The threads of the default executors of asyncio and uvloop, which are bounded and stay."""

@@ -142,6 +142,8 @@ async def server(
     server = Server(factory, table, clock, admission)
     async with aclosing(server.verbs), restoring_counts(), aclosing(server.client):
         yield server
+        for watch in list(server.verbs.open_watches.values()):  # a test may open one without the client
+            watch.handle.finish()
 
 
 @pytest.fixture

@@ -18,6 +18,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
 from scripts.public_api import OPAQUE, PUBLIC
+from tests.host.test_settings import REQUIRED
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 CLASSES = {
@@ -90,8 +91,10 @@ def copies(value):
     return copy.deepcopy(value), pickle.loads(pickle.dumps(value))
 
 
-def sample(cls):
-    """Returns an instance. A Struct does not check its arguments, so any value will do for a required field."""
+def sample(public_name, cls):
+    """Returns an instance. Only settings check their arguments, so elsewhere any value will do."""
+    if public_name in REQUIRED:
+        return cls(**REQUIRED[public_name])
     if issubclass(cls, enum.Enum):
         return next(iter(cls))
     if issubclass(cls, msgspec.Struct):
@@ -143,7 +146,7 @@ def test_an_error_keeps_its_type_message_attributes_and_notes(name):
 )
 def test_a_value_of_each_public_class_equals_its_copies(name):
     cls = CLASSES[name]
-    value = VALUES[name]() if name in VALUES else sample(cls)
+    value = VALUES[name]() if name in VALUES else sample(name, cls)
     assert isinstance(value, cls)
     assert [state(each) for each in copies(value)] == [state(value)] * 2
 

@@ -122,15 +122,18 @@ async def test_a_coroutine_that_expects_its_own_process_gets_a_hint():
 
 
 @on_virtual_time
-async def test_the_log_of_a_failed_job_is_that_of_its_last_attempt():
+async def test_the_log_of_a_job_is_that_of_its_latest_attempt():
     async def fail(pod):
         pod.log(next(attempts))
-        await asyncio.sleep(2)  # creation times have whole seconds
         return 1
 
-    attempts = iter("123")
-    job = """{apiVersion: batch/v1, kind: Job, metadata: {name: a}, spec: {backoffLimit: 2,
+    attempts = iter("12345")
+    job = """{apiVersion: batch/v1, kind: Job, metadata: {name: a}, spec: {backoffLimit: 4,
       template: {spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}}}"""
-    async with Cluster(clock=LoopClock(1_800_000_000), programs={"a": fail}, manifests=job) as cluster:
+    async with Cluster(
+        clock=LoopClock(1_800_000_000), seed=1, programs={"a": fail}, manifests=job
+    ) as cluster:
+        await cluster.client.wait_for("job/a", lambda job: job.status.failed == 2, timeout=600)
+        assert [line async for line in cluster.client.follow_logs("job/a")] == ["2"]
         await cluster.client.wait_for("job/a", "Failed", timeout=600)
-        assert [line async for line in cluster.client.follow_logs("job/a")] == ["3"]
+        assert [line async for line in cluster.client.follow_logs("job/a")] == ["5"]

@@ -75,9 +75,9 @@ class LogLines(AsyncGenerator[str, None]):
             raise StopAsyncIteration
         return self._lines.popleft()
 
-    async def athrow(self, *error: Any) -> str:  # type: ignore[override]  # takes the arguments of both overloads
+    async def athrow(self, *error: Any) -> str:
         await self.aclose()
-        return await super().athrow(*error)  # type: ignore[safe-super]  # it raises the error
+        return await super().athrow(*error)
 
     async def aclose(self) -> None:
         if not self._is_closed:

@@ -63,7 +63,12 @@ async def _select_pod(client: TypedClient, obj: Any) -> Pod:
         failure = find_condition(obj.status.conditions, "Failed") if obj.kind == "Job" else None
         why = " yet" if failure is None else f", and has failed: {failure.reason}"
         raise ApiError(404, NOT_FOUND, f"{what} has no pods{why}")
-    return max(pods, key=lambda pod: (is_pod_active(pod), is_pod_ready(pod), pod.status.phase != "Pending"))
+    candidates = list(pods)
+    if obj.kind == "Job":  # among equals, the last attempt says how the Job ended
+        candidates.sort(key=lambda pod: pod.metadata.creation_timestamp or "", reverse=True)
+    return max(
+        candidates, key=lambda pod: (is_pod_active(pod), is_pod_ready(pod), pod.status.phase != "Pending")
+    )
 
 
 def _resolve_port(obj: Any, pod: Pod, port: int | str) -> int:

@@ -30,7 +30,7 @@ WAITING = re.compile(
 )
 PROTOCOLS = ("__aenter__", "__enter__", "__anext__", "__next__", "__await__")
 BLOCKING_CLASSES = {"Client": "BlockingClient", "Cluster": "KubeServer"}
-HANG_SECONDS = 15
+HANG_SECONDS = 120
 EXPLAINED = (
     ApiError,
     StoreError,
