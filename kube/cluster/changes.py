@@ -21,6 +21,8 @@ class ClusterChanges:
 
     async def run(self, subject: str, change: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Waits for abandoned changes of the same subject first. Raises RuntimeError if the cluster stops."""
+        if len(self._tasks):
+            await asyncio.sleep(0)  # a caller that was just cancelled abandons its change when it next runs
         for earlier in [task for task, other in self._abandoned.items() if other == subject]:
             await wait_for_task(earlier, _MAX_WAIT_SECONDS)
         if self._tasks.closed:

@@ -74,3 +74,13 @@ async def test_the_timeout_starts_again_after_a_pause():
     with pytest.raises(TimeoutError, match="not ready within"):
         await start()
     assert loop.time() - began == pytest.approx(1000 + STARTUP_TIMEOUT_SECONDS)
+
+
+@on_virtual_time
+async def test_a_change_of_a_node_waits_for_one_whose_caller_was_just_cancelled():
+    async with create_cluster() as cluster:
+        adding = asyncio.create_task(cluster.add_node("a"))
+        await asyncio.sleep(0)
+        adding.cancel()
+        await cluster.kill_node("a")
+        await cluster.add_node("a")

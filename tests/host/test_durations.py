@@ -19,7 +19,7 @@ from kube.simulation import (
     Uniform,
     Weighted,
 )
-from kube.types import AuditWebhookOptions, Phase, Tuning
+from kube.types import AuditWebhookOptions, Phase, Tuning, WebhookTarget
 from tests.cri.programs.workloads import build_pod
 
 FIELDS = [
@@ -31,7 +31,7 @@ FIELDS = [
     (AuthenticationOptions, "webhook_seconds"),
     (Supervision, "period"),
     (partial(KubeletConfig, node_name="a"), "container_backoff_max"),
-    (partial(AuditWebhookOptions, target=None), "max_wait"),
+    (partial(AuditWebhookOptions, target=WebhookTarget()), "max_wait"),
     (partial(Phase, 1), "seconds"),
     (Result, "requeue_after"),
     (partial(Backoff, cap=100), "initial"),
