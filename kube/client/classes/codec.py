@@ -134,12 +134,13 @@ def _decode_leniently(decoder: msgspec.json.Decoder[Any], data: bytes) -> Any:
     try:
         return decoder.decode(data)
     except msgspec.ValidationError:
-        info, tree = inspect_class(decoder.type), parse_json(data)
+        cls: Any = decoder.type
+        info, tree = inspect_class(cls), parse_json(data)
     assert isinstance(tree, dict)
     if (fallbacks := FALLBACK_DECODERS.get(None)) and (
         uid := tree.get("metadata", {}).get("uid")
     ) in fallbacks:
-        return fallbacks[uid](decoder.type, tree)
+        return fallbacks[uid](cls, tree)
     return decoder.decode(serializer.encode(_normalize(with_required_status(info, tree), info)))
 
 

@@ -135,7 +135,7 @@ class Archive:
 
     def _open_file(self, name: str) -> IO[bytes]:
         member = self._follow_links(self._get_tar_member(name))
-        file = member and self._archive.extractfile(member)
+        file = None if member is None else self._archive.extractfile(member)
         if file is None:
             raise ImageError(f"{name} in the archive is not a file")
         return file
