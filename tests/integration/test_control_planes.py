@@ -27,7 +27,6 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector
-from kube.cluster import cluster as cluster_module
 from kube.store.kv import Store
 from kube.store.local import LocalStore, StoreConfig
 from tests.cluster.test_cluster import deployment
@@ -257,9 +256,10 @@ async def test_a_start_that_takes_too_long_names_the_missing_part(
             limit.reschedule(0)
         return False
 
-    monkeypatch.setattr(
-        cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
-    )
+    def timeout(seconds: float | None) -> asyncio.Timeout:
+        return asyncio.timeout(None) if seconds is None else limit
+
+    monkeypatch.setattr("kube.cluster.start.asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": timeout}))
     monkeypatch.setattr("kube.cluster.readiness.is_node_ready", is_node_ready)
     with pytest.raises(TimeoutError, match=r"the nodes were not ready within \d+ s"):
         await Cluster(store=store, nodes=1).start()

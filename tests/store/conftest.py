@@ -14,6 +14,7 @@ from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick
 from tests.clock import FakeClock
+from tests.counts import restoring_counts
 from tests.leftovers import assert_no_leases, leaving_nothing
 
 
@@ -102,7 +103,8 @@ async def cluster(request: pytest.FixtureRequest) -> AsyncIterator[Callable[...,
         return each
 
     async with leaving_nothing():
-        yield make
+        async with restoring_counts():
+            yield make
         for each in made:
             async with aclosing(each.store):
                 if "leaves_leases" not in request.keywords:
