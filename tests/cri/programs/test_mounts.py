@@ -56,7 +56,7 @@ TABLE = {
     "touch /kube-test/locked/new": "failed",
     "rm /kube-test/empty/b": "failed",
     "echo x >/var/run/kube-test/f; cat /kube-test/locked/part/f": "x",
-    "pwd -P; cat /var/lib/kube-test/work/started": "/var/lib/kube-test/work /kube-app/main.sh",
+    "pwd -P; cat /var/lib/kube-test/jobs/started": "/var/lib/kube-test/jobs /kube-app/main.sh",
     "ls /kube-app; cat /kube-app/settings": "main.sh settings two",
     "echo $DATA": "/var/lib/kube-test",
     "cat /var/run/secrets/kubernetes.io/serviceaccount/namespace": "default",
@@ -96,7 +96,7 @@ async def test_a_shell_sees_the_same_on_default_and_real_nodes(nodes, project):
         "hostImage": True,
         "command": "/kube-app/main.sh 600",
         "mounts": {"/kube-app": project},
-        "workingDir": "/var/lib/kube-test/work",
+        "workingDir": "/var/lib/kube-test/jobs",
     }
     probe = {"exec": {"command": ["test", "-s", "started"]}, "periodSeconds": 1, "timeoutSeconds": 60}
     manifests = build_manifests(
