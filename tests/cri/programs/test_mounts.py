@@ -19,6 +19,7 @@ from tests.platforms import needs
 pytestmark = [pytest.mark.long, needs.namespaces]
 
 SECONDS = 300
+IN_TEMPORARY_DIR = str(Path("/tmp", "kube-test"))
 OBJECTS = """
 {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {a: one, b: two, run: "#!/bin/sh\\necho $0"}}
 ---
@@ -124,7 +125,7 @@ async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_pat
         (tmp_path / name / "a").write_text("host")
     (tmp_path / "log").touch()
     paths = [f"{tmp_path}/{name}" for name in ("kept", "covered", "new")]
-    mounts = [{"name": "config", "mountPath": each} for each in (*paths, "/tmp/kube-test")]
+    mounts = [{"name": "config", "mountPath": each} for each in (*paths, IN_TEMPORARY_DIR)]
     mounts.append({"name": "empty", "mountPath": "/dev/shm"})
     rule = {
         "hostImage": True,
@@ -133,7 +134,7 @@ async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_pat
         "mountOver": [paths[1], "/dev/shm"],
     }
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests(mounts)) as cluster:
-        assert await run_shell(cluster, "cat kept/a covered/a new/a /tmp/kube-test/b") == "hostoneonetwo"
+        assert await run_shell(cluster, f"cat kept/a covered/a new/a {IN_TEMPORARY_DIR}/b") == "hostoneonetwo"
         assert (
             await run_shell(cluster, "echo x >log; echo y >kept/b; rm $(mktemp) && echo ok; touch b")
             == "ok failed"

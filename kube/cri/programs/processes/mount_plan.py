@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -125,8 +126,9 @@ class MountPlan:
         resolved = Path(os.path.realpath(outermost), Path(path).relative_to(outermost))
         return replace(mount, container_path=os.path.normpath(resolved))
 
-    def list_closed_dirs(self) -> list[str]:
-        """Returns the host's directories in which this user can create files, but the container can't."""
+    @cached_property
+    def closed_dirs(self) -> list[str]:
+        """The host's directories in which this user can create files, but the container can't."""
         if not self._is_required:
             return []
         targets = [Path(self._resolve_target(each).container_path) for each in self._mounted]
@@ -134,7 +136,7 @@ class MountPlan:
 
     def build_variables(self, others: Mapping[str, str]) -> dict[str, str]:
         is_default = Path(others.get("TMPDIR") or _TEMPORARY_DIR) == Path(_TEMPORARY_DIR)
-        if is_default and _TEMPORARY_DIR in self.list_closed_dirs():
+        if is_default and _TEMPORARY_DIR in self.closed_dirs:
             return {"TMPDIR": f"{_TEMPORARY_DIR}/{launcher.ORIGINAL_DIR_NAME}"}
         return {}
 
