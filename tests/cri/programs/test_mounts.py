@@ -19,6 +19,7 @@ from tests.platforms import needs
 pytestmark = [pytest.mark.long, needs.namespaces]
 
 SECONDS = 300
+IN_TEMPORARY_DIR = str(Path("/tmp", "kube-test"))
 OBJECTS = """
 {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {a: one, b: two, run: "#!/bin/sh\\necho $0"}}
 ---
@@ -56,7 +57,7 @@ TABLE = {
     "touch /kube-test/locked/new": "failed",
     "rm /kube-test/empty/b": "failed",
     "echo x >/var/run/kube-test/f; cat /kube-test/locked/part/f": "x",
-    "pwd -P; cat /var/lib/kube-test/work/started": "/var/lib/kube-test/work /kube-app/main.sh",
+    "pwd -P; cat /var/lib/kube-test/jobs/started": "/var/lib/kube-test/jobs /kube-app/main.sh",
     "ls /kube-app; cat /kube-app/settings": "main.sh settings two",
     "echo $DATA": "/var/lib/kube-test",
     "cat /var/run/secrets/kubernetes.io/serviceaccount/namespace": "default",
@@ -96,7 +97,7 @@ async def test_a_shell_sees_the_same_on_default_and_real_nodes(nodes, project):
         "hostImage": True,
         "command": "/kube-app/main.sh 600",
         "mounts": {"/kube-app": project},
-        "workingDir": "/var/lib/kube-test/work",
+        "workingDir": "/var/lib/kube-test/jobs",
     }
     probe = {"exec": {"command": ["test", "-s", "started"]}, "periodSeconds": 1, "timeoutSeconds": 60}
     manifests = build_manifests(
@@ -124,7 +125,7 @@ async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_pat
         (tmp_path / name / "a").write_text("host")
     (tmp_path / "log").touch()
     paths = [f"{tmp_path}/{name}" for name in ("kept", "covered", "new")]
-    mounts = [{"name": "config", "mountPath": each} for each in (*paths, "/tmp/kube-test")]
+    mounts = [{"name": "config", "mountPath": each} for each in (*paths, IN_TEMPORARY_DIR)]
     mounts.append({"name": "empty", "mountPath": "/dev/shm"})
     rule = {
         "hostImage": True,
@@ -133,7 +134,7 @@ async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_pat
         "mountOver": [paths[1], "/dev/shm"],
     }
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests(mounts)) as cluster:
-        assert await run_shell(cluster, "cat kept/a covered/a new/a /tmp/kube-test/b") == "hostoneonetwo"
+        assert await run_shell(cluster, f"cat kept/a covered/a new/a {IN_TEMPORARY_DIR}/b") == "hostoneonetwo"
         assert (
             await run_shell(cluster, "echo x >log; echo y >kept/b; rm $(mktemp) && echo ok; touch b")
             == "ok failed"
