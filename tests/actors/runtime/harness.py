@@ -5,6 +5,7 @@ docs/reference/actor-behaviour.md lists the differences.
 
 import asyncio
 import inspect
+import itertools
 from functools import partial, wraps
 
 from kube.actors import Actor, ActorSystem, Backoff, Strategy, Supervision
@@ -96,3 +97,9 @@ def busy(seconds, then=lambda _: None):
         return await result if inspect.isawaitable(result) else result
 
     return handle
+
+
+def on_restart(action):
+    """Returns a `setup` that calls ``action`` on each start but the first."""
+    starts = itertools.count()
+    return lambda context: action(context) if next(starts) else None

@@ -8,11 +8,13 @@ import pytest
 from kube.actors import (
     Actor,
     ActorError,
+    ActorFailedError,
     ActorStoppedError,
     ActorSystem,
     AskTimeoutError,
     MailboxSpec,
     Restart,
+    Terminated,
 )
 from tests.actors.runtime.harness import Puppet, busy, crash, finish, staged
 
@@ -155,3 +157,33 @@ async def test_a_plain_stop_ends_a_drain(stage):
         await asyncio.wait_for(stage.system.stop_actor(ref, drain=True), 5)
     await stage.system.stop_actor(ref)
     assert stage.seen == []
+
+
+@staged
+async def test_concurrent_asks_end_independently(stage):
+    """OTP: the cases of send_request with a collection."""
+    messages = {"a": busy(2, lambda _: "slow"), "b": busy(1, crash), "c": busy(4), "d": "quick"}
+    asks = [stage.spawn(name).ask(message, timeout=3) for name, message in messages.items()]
+    slow, failed, late, quick = await asyncio.gather(*asks, return_exceptions=True)
+    assert (slow, type(failed), type(late), quick) == ("slow", ActorFailedError, AskTimeoutError, "quick")
+
+
+@staged
+async def test_an_actor_without_a_handler_fails_on_each_message(stage, caplog):
+    """OTP: undef_handle_call, undef_handle_cast."""
+    ref = stage.system.spawn(Actor, name="a")
+    ref.tell(1)
+    with pytest.raises(ActorFailedError, match="no receive for str"):
+        await ref.ask("two", timeout=5)
+    assert [each.fields["message"] for each in caplog.records] == ["int", "str"]
+
+
+@staged
+async def test_unlike_in_otp_a_failed_last_hook_reaches_only_the_log(stage, caplog):
+    """OTP: undef_in_terminate, terminate_crash_format."""
+    ref = stage.spawn("a", cleanup=crash)
+    stage.spawn("w", setup=lambda context: context.monitor(ref))
+    await stage.system.stop_actor(ref)
+    await asyncio.sleep(1)
+    assert stage.seen == [Terminated(ref, None)]
+    assert "broken" in caplog.text

@@ -3,18 +3,21 @@
 import asyncio
 import math
 import sys
+from functools import partial
 
 import pytest
 
 from kube.actors import (
+    Actor,
     ActorStoppedError,
     MailboxSpec,
+    NameTakenError,
     Overflow,
     Restart,
     Strategy,
     Supervision,
 )
-from tests.actors.runtime.harness import busy, crash, finish, staged
+from tests.actors.runtime.harness import Puppet, busy, crash, finish, on_restart, staged
 from tests.models import now
 
 
@@ -62,7 +65,7 @@ async def test_a_sibling_that_fails_to_restart_leaves_the_earlier_ones_running(s
 @pytest.mark.parametrize("strategy", list(Strategy))
 @staged
 async def test_a_supervisor_ends_with_its_children_beyond_the_limit(stage, strategy, message):
-    """OTP: one_for_one_escalation, rest_for_one_escalation."""
+    """OTP: one_for_one, rest_for_one."""
     parent = stage.spawn_supervisor(strategy, max_restarts=1)
     stage.spawn("a", "p")
     last = stage.spawn("b", "p", "always")
@@ -74,7 +77,7 @@ async def test_a_supervisor_ends_with_its_children_beyond_the_limit(stage, strat
 
 @staged
 async def test_unlike_in_otp_each_child_has_its_own_limit(stage):
-    """OTP: multiple_restarts."""
+    """OTP: one_for_one, rest_for_one."""
     stage.spawn_supervisor(max_restarts=1)
     first, second = stage.spawn("a", "p"), stage.spawn("b", "p")
     assert await stage.record_hooks(first, crash) == "-b -a +a +b"
@@ -185,3 +188,76 @@ def test_a_policy_is_taken_by_its_name_or_refused():
         Supervision("one-for-all")
     with pytest.raises(TypeError, match="backoff"):
         Supervision(backoff=1)
+
+
+@pytest.mark.parametrize(
+    ("wrong", "text"),
+    [({"factory": "Actor"}, "factory"), ({"factory": dict}, "factory"), ({"restart": "often"}, "often")],
+)
+@staged
+async def test_an_invalid_factory_or_restart_policy_is_refused(stage, wrong, text):
+    """OTP: sup_start_error_return, sup_start_map_faulty_specs, child_specs_map."""
+    with pytest.raises((TypeError, ValueError), match=text):
+        stage.system.spawn(**{"factory": Actor, "name": "a", **wrong})
+    assert stage.system.describe() == ()
+
+
+@pytest.mark.parametrize("message", [crash, finish])
+@pytest.mark.parametrize("restart", list(Restart))
+@staged
+async def test_a_child_that_ends_while_its_parent_stops_is_not_restarted(stage, restart, message):
+    """OTP: sup_stop_race."""
+    parent = stage.spawn_supervisor()
+    stage.spawn("a", "p")
+    stage.spawn("b", "p", restart).tell(busy(1, message))
+    stage.spawn("c", "p", stop_timeout=10, cleanup=busy(5))
+    assert await stage.record_hooks(parent, finish) == "-c -b -a -p"
+
+
+@staged
+async def test_a_failed_start_of_a_child_reaches_the_caller_that_starts_its_parent(stage):
+    """OTP: faulty_application_shutdown."""
+
+    async def setup(context):
+        stage.spawn("a", "p")
+        await context.start(partial(Puppet, stage, "b", {"setup": crash}), name="b")
+
+    with pytest.raises(OSError, match="broken"):
+        await stage.system.start(partial(Puppet, stage, "p", {"setup": setup}), name="p")
+    assert (" ".join(stage.hooks), stage.system.describe()) == ("+p +a +b -b -a -p", ())
+
+
+@pytest.mark.parametrize("strategy", list(Strategy))
+@staged
+async def test_failed_restarts_count_towards_the_limit(stage, strategy):
+    """OTP: one_for_one_escalation, rest_for_one_escalation."""
+    stage.spawn_supervisor(strategy, max_restarts=2)
+    stage.spawn("a", "p")
+    last = stage.spawn("b", "p", setup=on_restart(crash))
+    assert await stage.record_hooks(last, crash) == "-b +b -b +b -b -a -p"
+
+
+@staged
+async def test_a_restarting_child_keeps_its_name_and_holds_back_later_siblings_until_it_is_stopped(stage):
+    """OTP: count_restarting_children, hanging_restart_loop_rest_for_one."""
+    stage.spawn_supervisor(max_restarts=100)
+    stage.spawn("a", "p")
+    failing = stage.spawn("b", "p", setup=on_restart(crash))
+    last = stage.spawn("c", "p")
+    await stage.record_hooks(failing, crash)
+    assert [each.state for each in stage.system.describe()[1:]] == ["running", "restarting", "restarting"]
+    with pytest.raises(NameTakenError):
+        stage.spawn("b", "p")
+    await stage.system.stop_actor(failing)
+    assert await last.ask(1, timeout=5) == 1
+
+
+@staged
+async def test_a_restart_is_logged_and_a_first_start_is_not(stage, caplog):
+    """OTP: external_start_no_progress_log."""
+    caplog.set_level("INFO", logger="kube")
+    ref = stage.spawn("a", restart="always")
+    await ref.ask(1, timeout=1)
+    assert not caplog.records
+    await stage.record_hooks(ref, finish)
+    assert "restarted" in caplog.text

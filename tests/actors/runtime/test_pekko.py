@@ -5,12 +5,14 @@ import asyncio
 import pytest
 
 from kube.actors import (
+    Backoff,
     MailboxSpec,
     Overflow,
     RestartIntensityError,
+    Supervision,
     Terminated,
 )
-from tests.actors.runtime.harness import busy, crash, finish, staged
+from tests.actors.runtime.harness import busy, crash, finish, on_restart, staged
 from tests.models import now
 
 # Supervision
@@ -54,6 +56,43 @@ async def test_messages_that_overflow_during_a_backoff_are_counted(stage):
     assert list(map(ref.tell, range(4))) == [True, True, False, False]
     await asyncio.sleep(1)
     assert (stage.seen, stage.system.describe()[1].dead_letters) == ([0, 1], 2)
+
+
+@staged
+async def test_a_second_failure_in_the_queue_stops_the_new_children_and_keeps_the_rest(stage):
+    ref = stage.spawn("a")
+    stage.spawn("b", "a", cleanup=busy(0.5))
+    for message in (crash, 1, lambda _: stage.spawn("c", "a"), crash, 2):
+        ref.tell(message)
+    assert (await stage.record_hooks(ref, 3), stage.seen) == ("-b -a +a +c -c -a +a", [1, 2, 3])
+
+
+@staged
+async def test_the_backoff_starts_over_after_a_period_without_failures(stage):
+    stage.spawn("p", supervision=Supervision(period=20, backoff=Backoff(1, 8)))
+    ref, delays = stage.spawn("a", "p"), []
+    for pause in (0, 0, 21):
+        await asyncio.sleep(pause)
+        began = now()
+        ref.tell(crash)
+        await ref.ask(1, timeout=10)
+        delays.append(now() - began)
+    assert delays == pytest.approx([1, 2, 1], abs=0.01)
+
+
+@staged
+async def test_an_actor_that_stops_while_it_restarts_stays_stopped(stage):
+    ref = stage.spawn("a", setup=on_restart(finish))
+    assert await stage.record_hooks(ref, crash) == "-a +a -a"
+    assert stage.system.describe() == ()
+
+
+@staged
+async def test_unlike_in_pekko_a_stack_overflow_is_an_ordinary_failure(stage):
+    def recurse(context):
+        recurse(context)
+
+    assert await stage.record_hooks(stage.spawn("a"), recurse) == "-a +a"
 
 
 # Watching
@@ -104,7 +143,35 @@ async def test_a_queued_notice_ends_with_its_monitor(stage, way):
     assert (stage.seen, stage.system.describe()[0].dead_letters) == ([], 1)
 
 
+@staged
+async def test_a_restarted_parent_hears_nothing_of_its_former_children(stage):
+    parent = stage.spawn("p", setup=lambda context: context.monitor(stage.spawn("c", "p", cleanup=busy(0.5))))
+    assert (await stage.record_hooks(parent, crash), stage.seen) == ("-c -p +p +c", [])
+
+
+@staged
+async def test_an_actor_can_be_monitored_again_after_demonitor(stage):
+    target = stage.spawn("t")
+    stage.spawn("w", setup=lambda context: context.monitor(target))
+    stage.contexts["w"].demonitor(target)
+    stage.contexts["w"].monitor(target)
+    await stage.record_hooks(target, finish)
+    assert stage.seen == [Terminated(target, None)]
+
+
 # Timers
+
+
+@pytest.mark.parametrize("message", [crash, finish])
+@staged
+async def test_timers_run_side_by_side_and_are_inactive_in_the_last_hook(stage, message):
+    ref = stage.spawn(
+        "a", restart="never", cleanup=lambda _: stage.seen.extend(each.active for each in timers)
+    )
+    timers = [stage.contexts["a"].every(seconds, seconds) for seconds in (2, 3)]
+    await asyncio.sleep(5)
+    await stage.record_hooks(ref, message)
+    assert stage.seen == [2, 3, 2, False, False]
 
 
 @staged
