@@ -7,6 +7,7 @@ from msgspec import Struct
 from kube.actors.runtime.ask import Ticket
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.ref import get_mailbox, wait_for_room
+from kube.apimachinery.errors import ignoring_errors
 from kube.base.cause import because
 from kube.client.cache.informer import Informer
 from kube.client.kinds import Kind, T
@@ -56,7 +57,7 @@ def subscribe(
     `Deleted` for each change. By default, it covers all namespaces. The stream waits while the mailbox is full.
 
     Call it in `on_start`. A restart then drops the subscription's queued messages, and the new instance begins
-    with the existing objects. Failed requests are logged and retried, but an unknown kind fails the actor.
+    with the existing objects. Failed requests are logged and retried, but an unknown kind or an invalid selector fails the actor.
     """
     if not isinstance(context, Context):
         raise TypeError(f"pass the actor's self.context, not {type(context).__name__}")
@@ -77,9 +78,22 @@ def subscribe(
         mailbox.put_in_line(message, ticket)
         await wait_for_room(mailbox, ticket)
 
+    async def run() -> None:
+        if label_selector or field_selector:
+            # Only the server knows the valid selectors, and the informer would retry an invalid one forever.
+            with ignoring_errors(lambda error: error.code != 400):
+                await client.list(
+                    kind,
+                    namespace=namespace,
+                    label_selector=label_selector,
+                    field_selector=field_selector,
+                    limit=1,
+                )
+        await informer.run()
+
     informer.listen(send)
     with because(None):  # later changes do not follow from the current message
-        context.tasks.start(informer.run(), name=f"subscription {getattr(kind, '__name__', kind)}")
+        context.tasks.start(run(), name=f"subscription {getattr(kind, '__name__', kind)}")
 
 
 def _describe_change(kind: Kind[Any], old: Any, new: Any) -> object:

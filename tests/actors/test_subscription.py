@@ -126,3 +126,16 @@ async def test_an_actor_can_wait_for_an_informer_that_overfills_its_mailbox(dela
         )
         await asyncio.sleep(20)
         assert (lives, cluster.system.describe()[-1].high_water) == ([list("abcdefg")], 2)
+
+
+@on_virtual_time
+async def test_an_invalid_selector_fails_the_actor():
+    class Mistaken(Actor):
+        def on_start(self):
+            subscribe(self.context, cluster.client, ConfigMap, field_selector="colour=red")
+
+    async with build_cluster() as cluster:
+        ref = cluster.system.spawn(Mistaken, name="reader", restart=Restart.NEVER)
+        await asyncio.wait_for(ref.wait_stopped(), 60)
+        with pytest.raises(ActorStoppedError, match="colour"):
+            await ref.ask(1, timeout=1)

@@ -105,9 +105,9 @@ class PodDirectories:
     def remove_pod(self, pod_uid: str) -> None:
         """Removes all files of a pod but its logs and PersistentVolumes."""
         for root in self.temporary:
-            shutil.rmtree(root / pod_uid, ignore_errors=True)
+            remove_tree(root / pod_uid)
         if self.kept is not None:
-            shutil.rmtree(self.kept / _PODS_DIR_NAME / pod_uid, ignore_errors=True)
+            remove_tree(self.kept / _PODS_DIR_NAME / pod_uid)
 
     def recover(self, pod_uids: Collection[str]) -> None:
         """Removes what an earlier process has left of all other pods."""
@@ -123,7 +123,20 @@ class PodDirectories:
 
     def close(self) -> None:
         for root in self.temporary:
-            shutil.rmtree(root, ignore_errors=True)
+            remove_tree(root)
+
+
+def remove_tree(folder: Path, *, ignore_errors: bool = True) -> None:
+    """Also removes read-only directories, such as those of Go's module cache."""
+    shutil.rmtree(folder, ignore_errors=True)
+    if not os.path.lexists(folder):
+        return
+    for parent, names, _ in () if folder.is_symlink() else os.walk(folder):
+        for path in (Path(parent, name) for name in names):
+            with suppress(OSError):
+                if not path.is_symlink():
+                    path.chmod(0o700)
+    shutil.rmtree(folder, ignore_errors=ignore_errors)
 
 
 def _record_owner(folder: Path) -> None:
@@ -137,4 +150,4 @@ def _remove_abandoned_siblings(own: Path) -> None:
     for folder in own.parent.glob(f"{_TEMPORARY_PREFIX}*"):
         with suppress(OSError, ValueError):
             if folder.lstat().st_uid == user and has_process_exited((folder / _OWNER_FILE_NAME).read_text()):
-                shutil.rmtree(folder)
+                remove_tree(folder)

@@ -11,7 +11,7 @@ from kube.base.concurrency.offload import run_in_thread
 from kube.client.typed import TypedClient
 from kube.cri.host.paths import explain_missing_host_path
 from kube.cri.interface import Mount, RuntimeServiceError
-from kube.cri.programs.directories import PodDirectories
+from kube.cri.programs.directories import PodDirectories, remove_tree
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
 from kube.kubelet.volumes.files import mount_path
@@ -184,8 +184,6 @@ def open_provisioned_volumes(
 
 async def _remove_directory(path: Path) -> None:
     try:
-        await run_in_thread(partial(shutil.rmtree, path))
-    except FileNotFoundError:  # no program has used the volume
-        return
+        await run_in_thread(partial(remove_tree, path, ignore_errors=False))
     except OSError as error:
         raise RuntimeServiceError(str(error)) from None

@@ -87,3 +87,13 @@ def test_the_watchdog_cleans_up_only_what_it_was_asked_to(tmp_path, monkeypatch,
     monkeypatch.setattr(os, "killpg", lambda group, _: killed.append(group), raising=False)
     guard.main()
     assert (killed, list(tmp_path.iterdir())) == (expected, [tmp_path / "other"])
+
+
+def test_a_pods_read_only_directories_are_removed():
+    with closing(PodDirectories()) as own:
+        folder = own.ensure_pod_dir("a")
+        (folder / "cache" / "module" / "source").mkdir(parents=True)
+        for path in ("cache/module", "cache"):
+            (folder / path).chmod(0o500)
+        own.remove_pod("a")
+        assert not folder.exists()

@@ -105,6 +105,8 @@ async def test_a_shell_sees_the_same_on_default_and_real_nodes(nodes, project):
     )
     async with Cluster(nodes=1, programs={"web": rule}, manifests=manifests, **nodes) as cluster:
         assert {script: await run_shell(cluster, script) for script in TABLE} == TABLE
+        if not nodes:
+            await wait_for_message(cluster.client, "web", "/kube-app, where mount points were added")
         await cluster.client.patch("configmap", "words", {"data": {"a": "new"}})
         script = "cd /etc/kube-test; until grep new a; do sleep 0.1; done; cat inner/a '/kube-test/a file'"
         assert await run_shell(cluster, script) == "new hiddenone"
@@ -134,6 +136,7 @@ async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_pat
         "mountOver": [paths[1], "/dev/shm"],
     }
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests(mounts)) as cluster:
+        assert await run_shell(cluster, "cd /run; echo 1 >kube-test.pid; cat kube-test.pid") == "1"
         assert await run_shell(cluster, f"cat kept/a covered/a new/a {IN_TEMPORARY_DIR}/b") == "hostoneonetwo"
         assert (
             await run_shell(cluster, "echo x >log; echo y >kept/b; rm $(mktemp) && echo ok; touch b")

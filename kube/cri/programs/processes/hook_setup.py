@@ -69,7 +69,7 @@ def describe_remedy() -> str:
 
 def describe_unadapted(programs: str) -> str:
     return (
-        f"Service names and ports in the code or files of {programs} are not adapted to this host, "
+        f"Service names, the pod's own host name and ports in the code or files of {programs} are not adapted to this host, "
         f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
     )
 

@@ -154,12 +154,14 @@ def _cover_with_copy(directory: Path, scratch: Path, sources: dict[Path, str]) -
     """The copy is read-only, because a new file in it would be lost."""
     _mount("tmpfs", scratch, 0, b"tmpfs")
     _mount("none", scratch, _UNBINDABLE)  # or the copy could contain itself
-    scratch.chmod(0o755)
+    scratch.chmod(0o1777)
     if os.access(directory, os.X_OK):
         _copy_entries(directory, scratch)
     for target, source in sources.items():
         create_mount_point(scratch / target.relative_to(directory), source)
-    _mount("none", scratch, _REMOUNT | _BIND | _READ_ONLY)
+    # Released programs write PID files to the copy of /run that the service account needs.
+    if list(sources) != [Path(os.path.realpath(ACCOUNT_PATH))]:
+        _mount("none", scratch, _REMOUNT | _BIND | _READ_ONLY)
     _mount("none", scratch, _PRIVATE)
     copy = _pin(scratch)
     _mount(scratch, directory, _MOVE)

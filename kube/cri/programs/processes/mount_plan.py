@@ -132,7 +132,13 @@ class MountPlan:
         if not self._is_required:
             return []
         targets = [Path(self._resolve_target(each).container_path) for each in self._mounted]
-        return [str(each) for each in launcher.group_missing_paths(targets) if os.access(each, os.W_OK)]
+        account = [Path(os.path.realpath(launcher.ACCOUNT_PATH))]
+        covered = [
+            each for each, points in launcher.group_missing_paths(targets).items() if points != account
+        ]
+        paths = [each.container_path for each in self._mounted]
+        split = [each for each in self._rule.mounts if not any(is_within(each, path) for path in paths)]
+        return [str(each) for each in covered if os.access(each, os.W_OK)] + split
 
     def build_variables(self, others: Mapping[str, str]) -> dict[str, str]:
         is_default = Path(others.get("TMPDIR") or _TEMPORARY_DIR) == Path(_TEMPORARY_DIR)
