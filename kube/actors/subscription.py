@@ -7,7 +7,7 @@ from msgspec import Struct
 from kube.actors.runtime.ask import Ticket
 from kube.actors.runtime.context import Context
 from kube.actors.runtime.ref import get_mailbox, wait_for_room
-from kube.apimachinery.errors import ignoring_errors
+from kube.apimachinery.errors import ApiError, ignoring_errors
 from kube.base.cause import because
 from kube.client.cache.informer import Informer
 from kube.client.kinds import Kind, T
@@ -81,7 +81,7 @@ def subscribe(
     async def run() -> None:
         if label_selector or field_selector:
             # Only the server knows the valid selectors, and the informer would retry an invalid one forever.
-            with ignoring_errors(lambda error: error.code != 400):
+            with ignoring_errors(lambda error: isinstance(error, ApiError) and error.code != 400):
                 await client.list(
                     kind,
                     namespace=namespace,

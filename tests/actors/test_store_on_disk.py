@@ -279,6 +279,9 @@ async def test_a_member_that_crashes_while_it_settles_comes_back_with_what_was_a
         leader = world.refs[store.leader - 1]
         next(cell for cell in world.system.walk_cells() if cell.ref is leader).fail(RuntimeError("a bug"))
         assert all(result.succeeded for result in await asyncio.gather(*writing))
+        # Without a leader, the hash may be that of the member that has just restarted.
+        await until(lambda: any(each.restarts for each in world.system.describe()))
+        assert (await store.range(b"k", b"l", count_only=True)).count == 300
         before = await store.hash_kv()
     async with running(on_disk(tmp_path, 3)) as world:
         assert await world.store.hash_kv() == before

@@ -113,7 +113,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         uid = pod.metadata.uid
         if self._programs.admission.admit(uid, partial(self._host.request_sync, uid)):
             return ""
-        return f"The container waits until others exit, because of {describe_shortage()}"
+        return f"The container waits, because of {describe_shortage()}"
 
     def end_container_start(self, pod: Pod) -> None:
         self._programs.admission.finish_start(pod.metadata.uid)
