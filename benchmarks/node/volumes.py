@@ -9,7 +9,7 @@ from benchmarks.harness import Parser, Report
 from kube import Cluster
 
 DESCRIPTION = (
-    "Pods with ten volumes and with none run a shell by turns, timed from their creation until they have succeeded. "
+    "Pods with ten volumes and with none run a shell by turns, timed from their creation until the shell prints the time. "
     "ConfigMaps and emptyDirs alternate, below /, /etc and /var/lib. Samples compare medians. "
     "Checked: the shell found each mount path."
 )
@@ -25,13 +25,13 @@ async def time_pod(cluster: Cluster, count: int) -> float:
     ]
     volumes = [{"name": f"v{each}", **_SOURCES[each % 2]} for each in range(count)]
     # The node would rewrite an absolute path if the volume were not mounted.
-    script = " && ".join(["cd /", *(f"test -d .{each['mountPath']}" for each in mounts)])
+    script = " && ".join(["cd /", *(f"test -d .{each['mountPath']}" for each in mounts), "date +%s.%N"])
     container = {"name": "main", "image": "shell", "command": ["sh", "-c", script], "volumeMounts": mounts}
     spec = {"restartPolicy": "Never", "volumes": volumes, "containers": [container]}
-    began = time.perf_counter()
+    began = time.time()
     await cluster.client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec})
     await cluster.client.wait_for("pod/a", "Succeeded", timeout=120)
-    seconds = time.perf_counter() - began
+    seconds = float(await cluster.client.logs("pod/a")) - began
     await cluster.client.delete("pod/a")
     await cluster.client.wait_for("pod/a", "delete")
     return seconds

@@ -10,13 +10,19 @@ Its arguments take three forms, where each MOUNT is a source, a target, and ``ro
     try SCRATCH_DIR
 """
 
+from __future__ import annotations
+
 import ctypes
 import os
 import signal
 import sys
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
-from typing import Final
+
+TYPE_CHECKING = False  # importing typing would slow down each start
+if TYPE_CHECKING:
+    from typing import Final
 
 ACCOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MARK_VARIABLE: Final = "KUBE_CONTAINER_MARK"
@@ -82,9 +88,14 @@ def _store_mark() -> None:
             resource.setrlimit(MARK_LIMIT, (int(mark), resource.getrlimit(MARK_LIMIT)[1]))
 
 
+@cache
+def _load_libc() -> ctypes.CDLL:
+    return ctypes.CDLL(None, use_errno=True)
+
+
 def _call_libc(name: str, *arguments: object, subject: object = "") -> None:
     """Calls a function of the C library. Raises OSError."""
-    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
+    if getattr(_load_libc(), name)(*arguments) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number), f"{name} {subject}".strip())
 
