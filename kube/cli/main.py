@@ -47,7 +47,7 @@ COMMANDS: Final = {
         "kube.cli.shake.command",
         "Find an operator's bugs by running its test with one fault at a time.",
     ),
-    "fault": ("kube.cli.testbench", "Inject faults into requests and watches, for tests."),
+    "fault": ("kube.cli.testbench", "Inject faults into the API and the store, for tests."),
     "requests": ("kube.cli.testbench", "List what clients have done, or the role that they need."),
     "settled": ("kube.cli.testbench", "Wait until nothing writes to the cluster."),
     "advance": ("kube.cli.testbench", "Advance the cluster's clock, for tests."),

@@ -51,3 +51,20 @@ def test_commands_set_rules_and_read_requests_for_administrators(tmp_path: Path)
 def test_a_cluster_has_no_routes_without_the_flag() -> None:
     with KubeServer(nodes=0, controllers=(), scheduler=False) as server:
         assert "kube up --test-bench" in said(server.kubeconfig, "fault list")
+
+
+@pytest.mark.long
+def test_members_of_the_store_are_stopped_and_started_even_without_a_quorum() -> None:
+    with KubeServer(nodes=0, controllers=(), scheduler=False, test_bench=True, replicas=3) as server:
+        path = server.kubeconfig
+        first = said(path, "fault stop leader").strip()
+        assert "is not running" in said(path, f"fault stop {first}")
+        assert "leader, follower or a number" in said(path, "fault stop boss")
+        second, warning = said(path, "fault stop leader").splitlines()
+        assert "no quorum" in warning
+        assert "has no leader: 1 of its 3" in said(path, "fault stop leader")
+        assert said(path, "fault start").split() == sorted([first, second])
+        follower = said(path, "fault stop follower")
+        server.client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}})
+        assert said(path, f"fault start {follower}") == follower
+        assert "running already" in said(path, "fault start")
