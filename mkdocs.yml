@@ -68,6 +68,7 @@ nav:
 - Benchmark and simulate:
   - docs/guides/benchmarking.md
   - docs/guides/comparing.md
+  - docs/guides/failover.md
   - docs/guides/scenarios.md
   - docs/guides/simulated-nodes.md
   - docs/guides/node-autoscaler.md

@@ -159,6 +159,7 @@ class Connection(asyncio.Protocol):
         for future in (self.ready, self.failed):
             if not future.done():
                 future.set_exception(error)
+                future.exception()  # nothing awaits it if the attempt to connect was cancelled
 
     def _parse(self, buffer: bytes) -> None:
         at, size = 0, len(buffer)
@@ -316,7 +317,11 @@ C = TypeVar("C", bound=Connection)
 async def connect(port: int, make: Callable[[], C]) -> C:
     """Raises the connection's error if it fails."""
     _, connection = await asyncio.get_running_loop().create_connection(make, "127.0.0.1", port)
-    await connection.ready
+    try:
+        await connection.ready
+    except asyncio.CancelledError:
+        connection.close()
+        raise
     return connection
 
 
@@ -350,6 +355,8 @@ async def call(port: int, method: str, message: bytes) -> bytes:
     once = _Once(message)
     caller = await connect(port, lambda: Caller(f"127.0.0.1:{port}", method, once, range(1), []))
     caller.start()
-    await during(caller.done, [caller])
-    caller.close()
+    try:
+        await during(caller.done, [caller])
+    finally:
+        caller.close()
     return once.answers[0]

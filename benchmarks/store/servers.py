@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,6 +32,8 @@ class Server:
     pids: tuple[int, ...]
     holds: bool = True
     """False if the server stores nothing, so that there is nothing to verify afterwards."""
+    ports: tuple[int, ...] = ()
+    """The ports of all members, in the order of ``pids``."""
 
     def cpu(self) -> float:
         """Returns the total CPU seconds of the server's processes so far."""
@@ -112,13 +114,19 @@ def serving(name: str, ports: list[int], started: list[subprocess.Popen[bytes]],
     while time.monotonic() < end:
         if any(each.poll() is not None for each in started):
             raise BenchmarkError(f"{name} did not start: {log.read_text()}")
-        for port in ports:
-            try:
-                said = asyncio.run(call(port, "/etcdserverpb.Maintenance/Status", b""))
-            except (OSError, RpcError):
-                continue
-            status = messages.StatusResponse.FromString(said)
-            if status.leader and status.leader == status.header.member_id:
-                return Server(name, port, tuple(each.pid for each in started))
+        if leader := asyncio.run(find_leader(ports)):
+            return Server(name, leader, tuple(each.pid for each in started), ports=tuple(ports))
         time.sleep(0.05)
     raise BenchmarkError(f"{name} has no leader after {TIMEOUT:.0f} s: {log.read_text()}")
+
+
+async def find_leader(ports: Iterable[int]) -> int | None:
+    for port in ports:
+        try:
+            said = await call(port, "/etcdserverpb.Maintenance/Status", b"")
+        except (OSError, RpcError):
+            continue
+        status = messages.StatusResponse.FromString(said)
+        if status.leader and status.leader == status.header.member_id:
+            return port
+    return None

@@ -18,6 +18,7 @@ from kube.scenarios.inputs.definition import Arrivals, Count, Manifest
 from kube.scenarios.inputs.values import RatePerSecond, Seconds, SecondsWithUnit
 
 ACTIONS = ("create", "patch", "scale", "churn", "delete", "get")
+MOST_CONNECTIONS = 10_000
 
 
 class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -45,6 +46,18 @@ class Readers(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     list: RatePerSecond | None = None
 
 
+class Fault(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Stops a member of the store, or starts the one that was stopped in that role."""
+
+    at: Seconds
+    stop: Literal["leader", "follower"] | None = None
+    start: Literal["leader", "follower", "all"] | None = None
+
+    def __post_init__(self) -> None:
+        if bool(self.stop) == bool(self.start):
+            raise ValueError("a fault has either stop or start")
+
+
 class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     name: str = ""
     create: str = ""
@@ -62,10 +75,11 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     rate: RatePerSecond | None = None
     arrivals: Arrivals | None = None
     duration: Seconds | None = None
-    connections: Annotated[int, Meta(ge=1, le=10_000)] | None = None
-    watchers: Annotated[int, Meta(ge=0, le=10_000)] = 0
+    connections: Annotated[int, Meta(ge=1, le=MOST_CONNECTIONS)] | None = None
+    watchers: Annotated[int, Meta(ge=0, le=MOST_CONNECTIONS)] = 0
     readers: Readers = Readers()
     timeout: Seconds = Seconds(60)
+    faults: tuple[Fault, ...] = ()
 
     def __post_init__(self) -> None:
         if sum(bool(getattr(self, name)) for name in ACTIONS) != 1:
@@ -115,6 +129,34 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def has_last_arrival(self) -> bool:
         given = self.arrivals
         return bool(self.duration or (given and (given.until or (given.burst and not given.every))))
+
+    @property
+    def scheduled_seconds(self) -> float:
+        """How long regular arrivals take, with the interval after the last one. It is 0 for other arrivals."""
+        given = self.arrivals
+        if given and given.burst and given.every:
+            return self.total / given.burst * given.every
+        return self.total / (self.rate or inf)
+
+    def find_impossible_fault(self, members: int) -> tuple[int, str] | None:
+        """Returns its index and the reason, for a store with this number of members."""
+        stopped: list[str] = []
+        for index, fault in enumerate(self.faults):
+            running = members - len(stopped)
+            leaders = int(2 * running > members)
+            if index and fault.at < self.faults[index - 1].at:
+                return index, "list the faults in the order of their times"
+            if fault.stop:
+                if not (leaders if fault.stop == "leader" else running - leaders):
+                    return index, f"there is no {fault.stop} while {running} of {members} members run"
+                stopped.append(fault.stop)
+            elif fault.start == "all" and stopped:
+                stopped.clear()
+            elif fault.start in stopped:
+                stopped.remove(fault.start)
+            else:
+                return index, "no such member is stopped by then. Each step begins with all members running"
+        return None
 
     def describe_load(self) -> str:
         given = self.arrivals

@@ -2,20 +2,33 @@
 
 from array import array
 from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from math import ceil
 
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, RANKS, SERVER_CHART, Row, figure
+from kube.bench.reporting.results import (
+    GENERATOR_CHART,
+    PERCENTILES,
+    RANKS,
+    SERVER_CHART,
+    Check,
+    Failure,
+    Row,
+    figure,
+)
 
 POD_TIMES = ("pod scheduled", "pod started", "pod ready")
 REQUEST_TO_READY = "request to pod ready"
 COPY_READY = "copy ready"
 COPY_GONE = "copy gone"
 WATCH_LAG = "watch lag"
+WRITE_PAUSE = "write pause"
+WITHOUT_QUORUM = "time without quorum"
 COLUMNS = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
+ALL_COLUMNS = {"p50": 50, "p90": 90} | COLUMNS
 _VERBS = {"churn": ("delete", "create"), "scale": ("patch",)}
 
 
@@ -26,9 +39,24 @@ class Measurement:
     times: "defaultdict[str, array[float]]" = field(default_factory=lambda: defaultdict(lambda: array("d")))
     last_progress: float = 0.0
     """When a copy or a pod last came closer to its goal, as a value of ``perf_counter``."""
+    began: float = 0.0
+    due: "array[float]" = field(default_factory=lambda: array("d"))
+    ended: "array[float]" = field(default_factory=lambda: array("d"))
+    """When each finished copy was due, and when it was finished."""
+    last_pod_ready: float = 0.0
+    pod_seconds: float = 0.0
+    """The divisor of the pods' rate. That of the copies is in ``sample``."""
     unowned_pods: int = 0
     sample: Sample = field(default_factory=Sample)
     notes: list[str] = field(default_factory=list)
+
+    failures: list[Failure] = field(default_factory=list)
+    """This field and the following are for a step with faults."""
+    write_pause: float | None = None
+    without_quorum: float = 0.0
+    failed_requests: int = 0
+    guarantees: dict[str, Check] = field(default_factory=dict)
+    is_incomplete: bool = False
 
 
 def _list_times(step: Step, *, is_watched: bool = True, may_start_pods: bool = True) -> list[str]:
@@ -45,24 +73,39 @@ def list_possible_rows(step: Step, *, is_watched: bool, may_start_pods: bool) ->
     """Maps the rows that can have a threshold to their units."""
     times = _list_times(step, is_watched=is_watched, may_start_pods=may_start_pods)
     rates = ["throughput", "pod throughput"] if POD_TIMES[-1] in times else ["throughput"]
-    return dict.fromkeys(rates, "1/s") | {f"{name} {column}": "ms" for name in times for column in COLUMNS}
+    durations = [f"{name} {column}" for name in times for column in COLUMNS]
+    if step.faults:
+        durations += [WRITE_PAUSE, WITHOUT_QUORUM]
+    return dict.fromkeys(rates, "1/s") | dict.fromkeys(durations, "ms")
 
 
-def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
-    def add(name: str, unit: str, value: float, **fields: object) -> None:
-        report.row(f"{step.name}: {name}", unit, **fields).samples.append(value)
+def add_rows(
+    report: Report, step: Step, measurement: Measurement, titles: Mapping[str, str] | None = None
+) -> None:
+    """``titles`` replaces the names of some rows. A time has a p90 only if that has a title."""
+    titles = titles or {}
+
+    def add(name: str, unit: str, value: float, **fields: object) -> Row:
+        row = report.row(titles.get(name, f"{step.name}: {name}"), unit, **fields)
+        row.samples.append(value)
+        row.is_incomplete |= measurement.is_incomplete
+        return row
 
     sample = measurement.sample
-    add("throughput", "1/s", sample.rate, better="more")
+    add("throughput", "1/s", sample.rate, better="more", definition=2)
+    if measurement.write_pause is not None:
+        add(WRITE_PAUSE, "ms", 1e3 * measurement.write_pause)
+    if step.faults:
+        add(WITHOUT_QUORUM, "ms", 1e3 * measurement.without_quorum)
+        add("failed requests", "requests", measurement.failed_requests)
     if pods := len(measurement.times[POD_TIMES[-1]]):
-        add("pod throughput", "1/s", pods / sample.seconds, better="more")
+        add("pod throughput", "1/s", pods / measurement.pod_seconds, better="more", definition=2)
         add("pods", "pods", pods, is_detail=True, chart="Pods that became ready")
     for name in dict.fromkeys([*_list_times(step), *measurement.times]):
         if ordered := sorted(measurement.times[name]):
             tail = 99 if supports_percentile(len(ordered), 99) else 100
-            for column, rank in COLUMNS.items():
-                row = report.row(f"{step.name}: {name} {column}", "ms", chart=PERCENTILES)
-                row.samples.append(_milliseconds(ordered, rank))
+            for column, rank in (ALL_COLUMNS if f"{name} p90" in titles else COLUMNS).items():
+                row = add(f"{name} {column}", "ms", _milliseconds(ordered, rank), chart=PERCENTILES)
                 if not supports_percentile(len(ordered), rank):
                     row.too_few_values = len(ordered)
                 row.is_detail = (
@@ -76,6 +119,10 @@ def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
     if sample.server is not None:
         add("server CPU", "s", sample.server, chart=SERVER_CHART)
     add("generator CPU", "s", sample.generator * sample.seconds, chart=GENERATOR_CHART, is_detail=True)
+    for name, check in measurement.guarantees.items():
+        report.result.add_guarantee(
+            f"{step.name}: {name}", Check(check.outcome, f"{step.name}: {check.text}")
+        )
     for note in measurement.notes:
         report.note(f"{step.name}: {note}")
 
@@ -103,7 +150,7 @@ def summarize(rows: list[Row]) -> list[list[str]]:
     lines: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
     for row in rows:
         name, column = row.name.rsplit(" ", 1) if row.chart == PERCENTILES else (row.name, "value")
-        lines[name, row.unit][column] = "" if row.too_few_values else figure(row.median)
+        lines[name, row.mark(row.unit)][column] = "" if row.too_few_values else figure(row.median)
     columns = [each for each in ("value", *COLUMNS) if any(cells.get(each) for cells in lines.values())]
     body = [[name, *(cells.get(each, "") for each in columns), unit] for (name, unit), cells in lines.items()]
     return [["", *columns, "unit"], *body]

@@ -5,10 +5,11 @@ import os
 import shlex
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 
 from kube.base.shell import split_command
@@ -33,6 +34,7 @@ from kube.bench.running.discovery import Discovery
 from kube.bench.running.explanation import explain
 from kube.bench.running.guard import Guard, Harms
 from kube.bench.running.leftovers import describe_leftovers
+from kube.bench.running.monitor import build_step_timelines
 from kube.bench.running.neighbors import Neighbors
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
 from kube.bench.running.runner import Run
@@ -41,6 +43,7 @@ from kube.client.kubeconfig.kubeconfig import load
 
 OWN_FLAGS = frozenset({"--port", "--host", "--kubeconfig", "--token-auth-file", "--detach", "--merge"})
 STOP_SECONDS = 60
+DEFAULT_MEMBERS = 3
 
 
 @dataclass(frozen=True)
@@ -55,12 +58,29 @@ class RunOptions:
     up: str | None
     nodes: int | None
     profile: str | None
+    members: int | None = None
+
+
+def check_options(plan: Plan, options: RunOptions) -> None:
+    """Raises ConfigFileError or BenchmarkError if the plan can't run on the chosen cluster. Starts nothing."""
+    words = [word for flag in _list_flags(options) for word in flag.split("=", 1)]
+    values = dict(pairwise(words))
+    given = values.get("--replicas", "")
+    members = int(given) if given.isdecimal() else DEFAULT_MEMBERS
+    for index, step in enumerate(plan.steps):
+        place = ("steps", index, "faults")
+        if step.faults and (options.kubeconfig or "--store" in values):
+            raise plan.error_at(
+                place, "they stop members of the command's own store: leave out --kubeconfig and --store"
+            )
+        if found := step.find_impossible_fault(members):
+            raise plan.error_at((*place, found[0]), found[1])
 
 
 def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     """Raises BenchmarkError and ConfigFileError. An invalid run is no error, but part of the result."""
     result = report.result
-    _describe_plan(report, plan)
+    describe_plan(report, plan)
     run_all = _run_on_own_clusters if options.kubeconfig is None else _run_on_borrowed_cluster
     try:
         run_all(report, plan, options)
@@ -87,7 +107,7 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     result.summary = rows.summarize(result.rows)
 
 
-def _describe_plan(report: Report, plan: Plan) -> None:
+def describe_plan(report: Report, plan: Plan) -> None:
     result = report.result
     result.benchmark = f"run/{plan.path.resolve().stem}"
     result.settings["workload"] = plan.digest
@@ -116,7 +136,7 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
         # This is read once, because listing all pods is expensive on a large cluster.
         neighbors = Neighbors(endpoint, plan.namespace)
         changes = list(confine_plan(plan, options.allow, neighbors.low_priorities))
-        _describe_plan(report, plan)
+        describe_plan(report, plan)
         used = Discovery(plan, build_target(endpoint, plan.namespace)).resources.values()
         leftovers = list(describe_leftovers(endpoint, plan.namespace, used, kubectl))
     for note in (*changes, *plan.describe_unknown_effects(), *neighbors.list_notes(), *leftovers):
@@ -138,7 +158,7 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
             prepared = Preparation(plan, target, discovery, cleanup, check=check)
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
-            _run_steps(report, prepared, f"run {number + 1}")
+            run_steps(report, prepared, f"run {number + 1}")
         if report.result.invalid:
             return
 
@@ -154,22 +174,23 @@ def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> Non
                 runs_programs = any(flag.startswith("--program") for flag in flags)
                 for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
                     report.note(note)
-            target = build_target(endpoint, plan.namespace, cluster.pids)
+            target = replace(build_target(endpoint, plan.namespace, cluster.pids), admin=cluster.admin)
             if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
                 target.create_namespace()
             cleanup = Cleanup(target, report.progress)
             if options.up:  # options such as --data-dir make the objects outlast the process
                 stack.enter_context(cleanup)
             with _explaining(report, plan, cluster.folder / "config", None):
-                _run_steps(
+                run_steps(
                     report, Preparation(plan, target, Discovery(plan, target), cleanup), f"run {number + 1}"
                 )
         if report.result.invalid:
             return
 
 
-class _InvalidStepError(Exception):
+class _InvalidStepError(BenchmarkError):
     def __init__(self, step: str, cause: BenchmarkError) -> None:
+        super().__init__(str(cause))
         self.step = step
         self.cause = cause
 
@@ -212,21 +233,34 @@ def _is_simulated(node: Tree) -> bool:
     return is_kwok or "://" not in runtime or runtime.startswith(("simulated", "kwok", "fake"))
 
 
-def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[list[str], Tree]:
-    """Returns the flags of `kube up`, and the content of its --simulation."""
+def _list_flags(options: RunOptions) -> list[str]:
+    """Returns the flags of `kube up` that the user has chosen."""
     try:
         flags = split_command(options.up or "")
     except ValueError as error:
         raise BenchmarkError(f"--up is not a list of options: {error}") from None
+    given = {flag.partition("=")[0] for flag in flags}
+    if options.members:
+        if given & {"--replicas", "--store"}:
+            raise BenchmarkError("--members can't be used if --up has --replicas or --store")
+        flags.append(f"--replicas={options.members}")
     if options.nodes is not None:
         if options.nodes > MOST_NODES:
             raise BenchmarkError(f"--nodes can be at most {MOST_NODES:,}")
         flags.insert(0, f"--nodes={options.nodes}")
-    given = {flag.partition("=")[0] for flag in flags}
     if taken := sorted(given & OWN_FLAGS):
         raise BenchmarkError(
             f"--up can't have {taken[0]}: start that cluster yourself, and give --kubeconfig"
         )
+    return flags
+
+
+def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[list[str], Tree]:
+    """Returns the flags of `kube up`, and the content of its --simulation."""
+    flags = _list_flags(options)
+    if plan.has_faults:
+        flags.append("--test-bench")
+    given = {flag.partition("=")[0] for flag in flags}
     simulation = dict(plan.simulation)
     if "--simulation" in given and simulation:
         raise BenchmarkError(f"--up can't have --simulation, because {plan.path} has {', '.join(simulation)}")
@@ -261,20 +295,36 @@ def _start_cluster(flags: list[str], simulation: Tree, options: RunOptions) -> I
                         server.wait(STOP_SECONDS)
 
 
-def _run_steps(report: Report, prepared: Preparation, title: str) -> None:
+def run_steps(
+    report: Report,
+    prepared: Preparation,
+    title: str,
+    *,
+    titles: Mapping[str, str] | None = None,
+    check: Callable[[], None] = lambda: None,
+) -> None:
+    """Adds the rows of one run. ``check`` is called every few seconds. Raises BenchmarkError."""
+
+    def show_progress(text: str) -> None:
+        check()
+        report.progress(f"{title}, {text}")
+
+    timelines = []
     for note in prepared.notes:
         report.note(note)
     pids = prepared.target.pids
     with Generator(pids) as generator:
-        running = Run(generator, prepared, lambda text: report.progress(f"{title}, {text}"))
+        running = Run(generator, prepared, show_progress)
         try:
             for step in prepared.plan.steps:
-                report.progress(f"{title}, {step.name}")
-                rows.add_rows(report, step, running.measure(step))
+                show_progress(step.name)
+                measurement = running.measure(step)
+                rows.add_rows(report, step, measurement, titles)
+                timelines += build_step_timelines(step.name, measurement)
         except BenchmarkError as error:
             raise _InvalidStepError(step.name, error) from None
         finally:
-            report.result.timelines = [running.timeline.build(running.count_states())]
+            report.result.timelines = [running.timeline.build(running.count_states()), *timelines]
     if pids:
         report.row("server: peak memory", "MB", chart=SERVER_CHART).samples.append(
             megabytes(pids[0], "VmHWM")

@@ -65,6 +65,7 @@ class FakeServer:
         self.objects, self.sockets = {}, []
         self._requests, self._timers, self._watches = [], [], {}
         self._responses, self._delays = {}, {}
+        self.on_change = lambda _change, _tree: None
         self._numbers = itertools.count(1)
         clock = SimpleNamespace(perf_counter=lambda: self.now, process_time=float, sleep=self.sleep)
         running = [f"running.{name}" for name in ("admission", "cleanup", "preparation", "runner")]
@@ -201,6 +202,7 @@ class FakeServer:
         for socket, (line, selection) in self._watches.items():
             if _is_selected(key, tree, *selection):
                 self._send(socket, line, chunk(json.dumps({"type": change, "object": tree}).encode() + b"\n"))
+        self.on_change(change, tree)
         return tree
 
 

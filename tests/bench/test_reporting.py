@@ -17,7 +17,7 @@ from kube.cli.bench import compare
 
 def build_result(count, step="create", **fields):
     report = Report(Result(benchmark="run/w", rows=[], steps={step: "5 at 2/s"}, **fields))
-    measurement = rows.Measurement(sample=Sample(count, 1.0))
+    measurement = rows.Measurement(sample=Sample(count, 1.0), pod_seconds=1.0)
     for name in ("request to pod ready", "pod ready"):
         measurement.times[name].extend(range(1, count + 1))
     rows.add_rows(report, Step(name=step, create="a", rate=2), measurement)

@@ -31,6 +31,7 @@ from tests.cli.bench.test_command import EXAMPLE, kubeconfig_of
 from tests.cli.bench.test_history import RESULTS, exit_status
 from tests.e2e.harness import REPOSITORY, kube, said
 
+FOR_ANY_CLUSTER = [name for name in SHIPPED if name != "failover"]
 POD = "{spec: {containers: [{name: c, image: i}]}}"
 ONE_WORKLOAD = f"workloads:\n- {{name: web, count: 4, manifest: {POD}}}\n"
 APPLICATION = """
@@ -167,7 +168,9 @@ def test_a_generator_is_overloaded_if_it_never_waits_or_gets_no_core(idle_share,
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    "file", [*SHIPPED, REPOSITORY / "examples/benchmark/workload.yaml"], ids=[*SHIPPED, "template"]
+    "file",
+    [*FOR_ANY_CLUSTER, REPOSITORY / "examples/benchmark/workload.yaml"],
+    ids=[*FOR_ANY_CLUSTER, "template"],
 )
 def test_the_shipped_workloads_count_every_pod(server, file):
     rows = medians(measure(server, file, "--count 2"))
@@ -181,6 +184,14 @@ def test_the_shipped_workloads_count_every_pod(server, file):
     pods = {name.removesuffix(": pods"): value for name, value in rows.items() if name.endswith(": pods")}
     assert pods == expected[Path(file).stem]
     assert rows["delete: copy gone max"] >= rows["delete: delete latency max"] > 0
+
+
+@pytest.mark.long
+def test_the_store_keeps_and_delivers_every_write_when_its_leader_stops():
+    result = run_command.measure("run", ["failover", "--runs=1", "--watchers=2"])
+    rows = medians(result)
+    assert [each.outcome for each in result.checks] == ["holds"] * 3
+    assert rows["failover: write pause"] > rows["failover: time without quorum"] == 0
 
 
 @pytest.mark.long

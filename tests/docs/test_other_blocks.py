@@ -73,7 +73,13 @@ NOT_RUN = {
         *("kind: --kind-bin", "node-autoscaler: KWOK_PROVIDER_MODE", "virtual-time: boto3"),
     ],
     "installs the package under test": ["install: -m venv", "platforms: pip install"],
-    "measures for a minute, and needs an idle machine": ["benchmarking: expect:", "comparing: --turns"],
+    "measures for a minute, and needs an idle machine": [
+        "benchmarking: expect:",
+        "comparing: --turns",
+        "failover: --sweep",
+        "failover: write pause",
+        "failover: faults:",
+    ],
     "never ends; the README runs it with a timeout": ["commands: curl -N"],
     "is a diagram or a list": ["commands: what-if", "networking: vxlan", "store-design: LOCK"],
 }
@@ -123,6 +129,7 @@ def test_no_block_has_a_fence_that_the_tests_overlook() -> None:
 
 def test_the_files_that_are_not_run_can_be_loaded() -> None:
     Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: expect:"))
+    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("failover: faults:"))
     assert len(parse_rules(read_block("programs: shop/api:"))) == 3
     assert all({"uses", "run"} & step.keys() for step in yaml.decode(read_block("install: actions/checkout")))
 

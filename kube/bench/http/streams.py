@@ -2,6 +2,7 @@
 
 import time
 from array import array
+from bisect import insort
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -17,6 +18,8 @@ from kube.bench.http.load import Caller, Generator
 T = TypeVar("T")
 WATCH_SECONDS = 30 * 86_400
 RETRY_SECONDS = 1.0
+FAILOVER_RETRY_SECONDS = 0.01
+"""It is short, because it becomes part of the measured pause."""
 
 
 class Metadata(Struct, rename="camel", gc=False):
@@ -131,17 +134,24 @@ class Call:
     renewals: int = 0
     """The endpoint's count when the call was sent."""
     was_unauthorized: bool = False
+    has_failed: bool = False
+    created_path: str = ""
+    """Where to read the object if a create has taken effect although it failed."""
 
 
 class Pool:
     """Connections for calls. Like client-go, it repeats a call that gets 429, and renews its credentials
-    after 401. Other failures raise BenchmarkError.
+    after 401. With ``expects_failures``, it also repeats a call that gets a server error. Other failures raise BenchmarkError.
     """
 
-    def __init__(self, generator: Generator, endpoint: Endpoint, size: int) -> None:
+    def __init__(
+        self, generator: Generator, endpoint: Endpoint, size: int, *, expects_failures: bool = False
+    ) -> None:
         self.free = [Caller(generator, endpoint, self._handle_response) for _ in range(size)]
         self.calls: dict[Caller, Call] = {}
         self.throttled = 0
+        self.failed = 0
+        self._expects_failures = expects_failures
         self._endpoint = endpoint
         self._retries: deque[tuple[float, Caller]] = deque()
 
@@ -174,6 +184,15 @@ class Pool:
             self._retries.append((now + RETRY_SECONDS, caller))
             return
         call = self.calls[caller]
+        if connection.status >= 500 and self._expects_failures:
+            self.failed += 1
+            call.has_failed = True
+            insort(self._retries, (now + FAILOVER_RETRY_SECONDS, caller), key=lambda each: each[0])
+            return
+        if connection.status == 409 and call.has_failed and call.created_path:
+            call.request = self._endpoint.request("GET", call.created_path)
+            self._transmit(caller)
+            return
         if connection.status == 401 and not call.was_unauthorized:
             call.was_unauthorized = True
             if call.renewals == self._endpoint.renewals:

@@ -21,6 +21,8 @@ class RunTarget:
     pids: tuple[int, ...] = ()
     guest_id: str = field(default="", kw_only=True)
     """The ID of a run in a namespace that is not its own. Other runs are named after their namespace."""
+    admin: Endpoint | None = field(default=None, kw_only=True)
+    """The administrator of the command's own cluster."""
 
     @property
     def run_id(self) -> str:

@@ -36,6 +36,8 @@ class Source:
     is_namespaced: bool = True
     is_singleton: bool = False
     """Whether it is created once under its own name, before the first step."""
+    is_opaque: bool = False
+    """Whether it is treated like a custom resource, although its kind is built in."""
 
     @property
     def kind(self) -> str:
@@ -55,7 +57,7 @@ class Source:
 
     @property
     def is_custom(self) -> bool:
-        return "." in self.group and self.group not in _list_builtin_groups()
+        return self.is_opaque or ("." in self.group and self.group not in _list_builtin_groups())
 
     @property
     def builtin_kind(self) -> str:

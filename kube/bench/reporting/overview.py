@@ -7,18 +7,22 @@ from kube.bench.reporting.results import Result, as_markdown, escape_markdown
 MAIN_TIMES = ("request to pod ready", "copy ready", "copy gone")
 """A step's chart shows the first of these that it has."""
 _WORDS = {"holds": "met", "fails": "failed", "noise": "within noise", "better": "better", "worse": "worse"}
-_DETAILS = ("pod scheduled", "pod started", "pod ready", "watch lag", "server CPU", "generator CPU")
+_DETAILS = ("pod scheduled", "pod started", "pod ready", "server CPU", "generator CPU")
 
 
 def judge_run(result: Result) -> tuple[str, str]:
     """Returns the outcome as a CSS class, and the verdict."""
     if result.invalid:
-        return "unchecked", "This run is invalid"
+        return (
+            "unchecked",
+            "Some values gave an invalid run" if result.sweep and result.rows else "This run is invalid",
+        )
     outcomes: list[str] = [each.outcome for each in result.checks]
     headings, *lines = result.table()
     changes = [line[-1] for line in lines if line[-1]] if headings[-1] == "verdict" else []
     sentences = []
-    for title, found in (("Thresholds", outcomes), ("Compared rows", changes)):
+    checked = "Checks" if result.guarantees or result.sweep else "Thresholds"
+    for title, found in ((checked, outcomes), ("Compared rows", changes)):
         if counts := Counter(_WORDS.get(each, "not checked") for each in found):
             sentences.append(
                 f"{title}: " + ", ".join(f"{count} of {len(found)} {word}" for word, count in counts.items())
@@ -50,6 +54,8 @@ def build_step_table(result: Result, step: str) -> list[list[str]]:
         prefix, _, name = title.rpartition(": ")
         if prefix == step and (not name.startswith(_DETAILS) or cells[-1] in ("better", "worse")):
             body.append([name, *cells])
+        elif prefix != step and len(result.steps) == 1:
+            body.append([title, *cells])
     columns = [column for column in zip(headings, *body, strict=True) if any(column[1:])]
     return [list(line) for line in zip(*columns, strict=True)]
 

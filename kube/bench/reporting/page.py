@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from math import log10
 
-from kube.bench.reporting import busy, overview
+from kube.bench.reporting import busy, overview, sweep_plot
 from kube.bench.reporting.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
 from kube.scenarios.reporting import charts
 from kube.scenarios.reporting.report_style import STYLE
@@ -35,6 +35,7 @@ td:first-child { white-space: normal; }
 .verdict { height: auto; white-space: pre-line; }
 .outage { fill: var(--dim); }
 svg .event { fill: var(--text) !important; }
+.failures .outage { fill: var(--c1); fill-opacity: 0.14; }
 .warning { color: var(--c1); }
 """
 
@@ -57,13 +58,21 @@ def page(title: str, results: Sequence[Result]) -> str:
 
 
 def plot(result: Result) -> str:
-    """Returns the first chart as an SVG document."""
-    (title, unit), rows = next(iter(_grouped(result).items()))
-    heading = f'<text class="label" x="{LEFT}" y="16" style="font-size: 14px; font-weight: 600">{escape(title)}</text>'
-    drawn, height = _bars(rows, unit, 26)
+    """Returns a sweep, or else the first bar chart, as an SVG document. It is empty if there is neither."""
+    width = charts.WIDTH
+    if result.sweep:
+        width = sweep_plot.WIDTH
+        drawn, height = sweep_plot.draw_sweep(result, result.sweep)
+    else:
+        times = [row for row in result.rows if row.chart == PERCENTILES and not row.too_few_values]
+        (title, unit), rows = next(iter(_grouped(result).items()), (("Time", "ms"), times))
+        if len(rows) < 2:
+            return ""
+        drawn, height = _bars(rows, unit, 26)
+        drawn += f'<text class="label" x="{LEFT}" y="16" style="font-size: 14px; font-weight: 600">{escape(title)}</text>'
     return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {charts.WIDTH} {height}" width="{charts.WIDTH}">\n'
-        f'<style>{STYLE}{OWN_STYLE}</style>\n<rect width="100%" height="100%" fill="var(--card)"/>{heading}\n{drawn}</svg>\n'
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" width="{width}">\n'
+        f'<style>{STYLE}{OWN_STYLE}</style>\n<rect width="100%" height="100%" fill="var(--card)"/>\n{drawn}</svg>\n'
     )
 
 
@@ -102,18 +111,28 @@ def _run_section(result: Result) -> Iterator[str]:
     )
     yield f"<header><h1>{escape(result.benchmark)}</h1></header>"
     yield f'<figure class="verdict {outcome}"><h3>{escape(verdict)}</h3>{reasons}{warnings}</figure>'
-    timelines = "".join(_timeline(each, result.timelines) for each in result.timelines)
-    width = "wide" if len(result.timelines) > 1 else ""
-    yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{timelines}</section>'
+    if result.sweep and result.rows:
+        drawn, height = sweep_plot.draw_sweep(result, result.sweep)
+        yield f"<figure><h2>By {escape(result.sweep.option)}</h2><p>line: median, dots: turns</p>"
+        yield f'<svg viewBox="0 0 {sweep_plot.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+    timelines = _draw_timelines(result, "")
+    width = "" if len(timelines) == 1 else "wide"
+    yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{"".join(timelines)}</section>'
     if notes := [each for each in result.notes if each not in busy.warning(result.machine)]:
         yield f'<figure class="facts"><h2>Notes</h2><div>{"".join(f"<p>{escape(each)}</p>" for each in notes)}</div></figure>'
     for step, load in result.steps.items():
         if table := overview.build_step_table(result, step):
-            yield f'<section class="columns charts"><figure><h2>{escape(step)}</h2><p>{escape(load)}</p>{_table(table)}</figure>'
-            yield f"{_step_chart(result, step)}</section>"
+            chart = _step_chart(result, step)
+            yield f'<section class="columns charts"><figure class="{"" if chart else "wide"}"><h2>{escape(step)}</h2><p>{escape(load)}</p>{_table(table)}</figure>'
+            yield f"{chart}{''.join(_draw_timelines(result, step))}</section>"
     if result.rows:
         yield f"<details><summary>All figures</summary>{_table(result.table())}</details>"
     yield f"<details><summary>Method</summary><p>{_prose(result.description)}</p></details>{_settings(result)}"
+
+
+def _draw_timelines(result: Result, step: str) -> list[str]:
+    own = [each for each in result.timelines if each.step == step]
+    return [_timeline(each, [other for other in own if other.unit == each.unit]) for each in own]
 
 
 def _step_chart(result: Result, step: str) -> str:
@@ -125,7 +144,7 @@ def _step_chart(result: Result, step: str) -> str:
     if min(map(len, result.distributions[title].values())) > RANKS.index(80):
         return _distribution(title, result.distributions[title])
     rows = [row for row in result.rows if row.name.startswith(title) and not row.too_few_values]
-    if not rows:
+    if len(rows) < 2:
         return ""
     drawn, height = _bars(rows, "ms", 0)
     return f'<figure><h2>{escape(title)}</h2><svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
@@ -151,12 +170,12 @@ def _cells(tag: str, cells: Sequence[str]) -> str:
 
 
 def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
-    """Groups the rows by chart title and unit."""
+    """Groups the rows by chart title and unit. A single bar would say no more than the table, and is left out."""
     groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in result.rows:
         if row.chart != PERCENTILES:
             groups[row.chart or TITLES.get(row.unit, row.name.strip()), row.unit].append(row)
-    return groups
+    return {key: rows for key, rows in groups.items() if len(rows) > 1}
 
 
 def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
@@ -164,17 +183,21 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     values = [series for each in alike for series in each.series.values()]
     if timeline.is_stacked:
         values = [list(map(sum, zip(*each.series.values(), strict=True))) for each in alike]
+    marks = [Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()]
+    marks += [Outage(begin=each.begin, end=each.end, what=each.what) for each in timeline.failures]
     scale = charts.ChartScale(
-        seconds=timeline.period * max(map(len, values)),
+        seconds=max(each.period * len(series) for each in alike for series in each.series.values()),
         period=timeline.period,
         top=1.05 * max(map(max, values)) or 1.0,
         text=figure,
-        outages=tuple(Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()),
+        outages=tuple(marks),
     )
     if timeline.is_stacked:
         drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
     else:
         drawn = charts.draw_line_chart(timeline.series, scale)
+    if timeline.failures:
+        drawn = f'<div class="failures">{drawn}</div>'
     return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {figure(scale.seconds)} s</p>{drawn}</figure>"
 
 
@@ -228,7 +251,7 @@ def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
         y = top + STEP * number + 20
         dots = "".join(f'<circle class="sample" cx="{x(each)}" cy="{y + 6}" r="2"/>' for each in row.samples)
         shapes.append(
-            f'<g class="l{row.side}"><text class="label" x="{LEFT}" y="{y - 4}">{escape(row.name.strip())}</text>'
+            f'<g class="l{row.side}"><text class="label" x="{LEFT}" y="{y - 4}">{escape(row.mark(row.name.strip()))}</text>'
             f'<rect class="bar" x="{LEFT}" y="{y}" width="{x(row.median) - LEFT:.1f}" height="12"/>{dots}'
             f'<text class="label value" x="{charts.WIDTH - 4}" y="{y + 10}">{figure(row.median)}</text></g>'
         )

@@ -1,5 +1,7 @@
 """The results of a benchmark, in the schema of its JSON file."""
 
+import csv
+import io
 import re
 import statistics
 from collections.abc import Sequence
@@ -35,10 +37,36 @@ class Row(Struct):
     """The row only explains the others, so a change in it is neither better nor worse."""
     too_few_values: int = 0
     """The number of values, if it is too low for this percentile. The row is then their maximum, and is not shown."""
+    is_incomplete: bool = False
+    """In at least one run, the measurement ended before what it counts did."""
+    definition: int = 1
+    """Raise it when the row's meaning changes, so that stored results are not judged against new ones."""
+
+    def mark(self, text: str) -> str:
+        return f"{text} (incomplete)" if self.is_incomplete else text
 
     @property
     def median(self) -> float:
         return statistics.median(self.samples)
+
+
+class Failure(Struct):
+    """The seconds of a step during which a member of the store was stopped."""
+
+    what: str
+    begin: float
+    end: float
+
+
+class Sweep(Struct):
+    """The values that an option took. Each row's name ends with a comma and one of the ``labels``."""
+
+    option: str
+    values: list[str]
+
+    @property
+    def labels(self) -> list[str]:
+        return [f"{self.option}={value}" for value in self.values]
 
 
 class Timeline(Struct):
@@ -52,6 +80,9 @@ class Timeline(Struct):
     is_stacked: bool = False
     marks: dict[str, float] = {}
     """The second at which each step began."""
+    step: str = ""
+    """Empty if the timeline covers the whole run."""
+    failures: list[Failure] = []
 
 
 class Threshold(Struct):
@@ -85,7 +116,10 @@ class Result(Struct, kw_only=True):
     """Milliseconds at each of ``RANKS``, by title and side. Outside of a comparison, the only side is ""."""
     thresholds: list[Threshold] = []
     checks: list[Check] = []
-    """The outcome of each threshold."""
+    """The outcome of each guarantee and threshold."""
+    guarantees: dict[str, Check] = {}
+    """What steps with faults have checked, each with its worst outcome in any run."""
+    sweep: Sweep | None = None
     invalid: list[str] = []
     """The reasons why the run is invalid."""
     facts: dict[str, str] = {}
@@ -103,18 +137,26 @@ class Result(Struct, kw_only=True):
         return self.summary or [
             ["", "median", "min", "max", "unit"],
             *(
-                [row.name, *map(figure, (row.median, min(row.samples), max(row.samples))), row.unit]
+                [row.name, *map(figure, (row.median, min(row.samples), max(row.samples))), row.mark(row.unit)]
                 for row in self.rows
+                if not row.too_few_values
             ),
         ]
 
+    def add_guarantee(self, name: str, check: Check) -> None:
+        if check.outcome == "fails" or self.guarantees.setdefault(name, check).outcome == "holds":
+            self.guarantees[name] = check
+
     def check_thresholds(self) -> list[Check]:
         rows = {row.name: row for row in self.rows}
-        checks = []
+        checks = [each for each in self.guarantees.values() if each.outcome != "holds" or not self.invalid]
         for each in self.thresholds:
             row = rows.get(each.row)
             if row is None or self.invalid:
                 checks.append(Check("not checked", f"{each.row} has no valid measurement"))
+                continue
+            if row.is_incomplete:
+                checks.append(Check("not checked", f"{each.row} is incomplete"))
                 continue
             holds = row.median >= each.limit if each.is_minimum else row.median <= each.limit
             limit = f"{'at least' if each.is_minimum else 'at most'} {with_unit(each.limit, row.unit)}"
@@ -154,6 +196,25 @@ def as_text(table: list[list[str]]) -> str:
         "   ".join([first.ljust(widths[0]), *map(str.rjust, rest, widths[1:])]).rstrip()
         for first, *rest in table
     )
+
+
+def as_csv(results: Sequence[Result]) -> str:
+    """Returns a line for each row. A sweep's option has a column of its own."""
+    output = io.StringIO()
+    writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC, lineterminator="\n")
+    swept = [each.sweep.option for each in results if each.sweep]
+    writer.writerow(["benchmark", "row", *swept, "unit", "median", "min", "max", "samples", "remark"])
+    for result in results:
+        for row in result.rows:
+            names = row.name.rsplit(f", {result.sweep.option}=", 1) if result.sweep else [row.name]
+            # A spreadsheet takes a cell that starts like this for a formula, even in quotes.
+            texts = [re.sub(r"^(?=\s*[-+=@])", "'", each) for each in (result.benchmark, *names, row.unit)]
+            remarks = {"incomplete": row.is_incomplete, "too few values": row.too_few_values}
+            remark = ", ".join(text for text, applies in remarks.items() if applies)
+            writer.writerow(
+                [*texts, row.median, min(row.samples), max(row.samples), len(row.samples), remark]
+            )
+    return output.getvalue()
 
 
 def escape_markdown(text: str) -> str:

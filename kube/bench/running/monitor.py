@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from kube.bench.reporting.results import Timeline
+from kube.bench.reporting.results import Timeline, percentile
+from kube.bench.rows import Measurement
 from kube.bench.running.pods import PHASES
 
 MOST_POINTS = 400
@@ -41,6 +42,30 @@ class RunTimeline:
         order = "ready", "started", "scheduled", "unscheduled", "terminating"
         series = {name: pods[PHASES.index(name)] for name in order}
         return Timeline("Pods by phase", "pods", self._period, series, is_stacked=True, marks=self._marks)
+
+
+def build_step_timelines(step: str, measurement: Measurement) -> list[Timeline]:
+    """Returns the rate and the latency of the copies that were finished in each period."""
+    count = len(measurement.ended)
+    if count < 2:
+        return []
+    failures = measurement.failures
+    seconds = max([max(measurement.ended) - measurement.began, *(each.end for each in failures)])
+    # With fewer than about ten copies in a period, a steady rate would look uneven.
+    periods: list[list[float]] = [[] for _ in range(min(max(count // 10, 10), 100))]
+    period = seconds / len(periods)
+    for due, ended in zip(measurement.due, measurement.ended, strict=True):
+        index = min(int((ended - measurement.began) / period), len(periods) - 1)
+        periods[index].append(1e3 * (ended - due))
+    rates = {"finished": [len(each) / period for each in periods]}
+    latencies = {
+        name: [percentile(each, rank) if each else 0.0 for each in periods]
+        for name, rank in (("p50", 50), ("max", 100))
+    }
+    return [
+        Timeline(f"{step}: throughput", "copies per second", period, rates, step=step, failures=failures),
+        Timeline(f"{step}: latency", "milliseconds", period, latencies, step=step, failures=failures),
+    ]
 
 
 class OverloadDetector:

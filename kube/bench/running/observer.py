@@ -1,6 +1,7 @@
 """Watches a run's objects, and tells when a write has taken effect."""
 
 import json
+from collections import defaultdict
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -26,6 +27,7 @@ class Tracked:
     """An object of a copy. The events of a write can arrive before its response, or after it."""
 
     template: Template
+    copy: int
     version: int = 0
     is_ready: bool = False
     operation: Operation | None = None
@@ -77,6 +79,8 @@ class Observer:
         self._prepared = prepared
         self.measurement = Measurement()
         self.pods = PodTracker()
+        self.deletions: dict[str, dict[int, str]] = defaultdict(dict)
+        """The paths of the objects that this step has deleted, by query and version."""
         self.ignored_copies: set[str] = set()
         """The labels of copies whose workload is not watched."""
         self._unresolved: dict[Key, list[tuple[Event[Pod], float]]] = {}
@@ -91,7 +95,13 @@ class Observer:
         if watched:
             watched.append(prepared.pod_query)
         self.owners = OwnerResolver(
-            Pool(generator, prepared.target.endpoint, OWNER_CONNECTIONS if watched else 0), prepared
+            Pool(
+                generator,
+                prepared.target.endpoint,
+                OWNER_CONNECTIONS if watched else 0,
+                expects_failures=prepared.plan.has_faults,
+            ),
+            prepared,
         )
         self.objects: dict[str, dict[Key, Tracked]] = {query: {} for query in watched}
         self.watches: dict[str, Watch] = {}
@@ -119,7 +129,7 @@ class Observer:
         objects = self.objects[template.query]
         key = template.key_of(operation.copy)
         if operation.verb == "create":
-            objects[key] = Tracked(template)
+            objects[key] = Tracked(template, operation.copy)
         elif key not in objects:
             if operation.verb == "delete":  # it can remove itself, as a Job with ttlSecondsAfterFinished does
                 return None
@@ -137,7 +147,7 @@ class Observer:
         key = metadata.key
         if key in self._unresolved:
             self._unresolved[key].append((event, now))
-        elif event.type != "ADDED":
+        elif event.type != "ADDED" or self._prepared.plan.is_for_operator:
             self.pods.update(event.object, now, self.measurement, is_gone=event.type == "DELETED")
         elif metadata.namespace == target.namespace or metadata.namespace.startswith(target.run_id):
             self._unresolved[key] = [(event, now)]
@@ -169,6 +179,7 @@ class Observer:
         if event.type == "DELETED":
             del objects[key]
             if operation and operation.verb == "delete":
+                self.deletions[template.query][obj.metadata.resource_version] = template.path_of(tracked.copy)
                 operation.complete_part(now)
             elif operation and not tracked.is_ready:
                 raise BenchmarkError(

@@ -207,6 +207,7 @@ class PodTracker:
             measurement.last_progress = max(measurement.last_progress, now)
             self._move(record, record.phase + 1)
         if reached == READY:
+            measurement.last_pod_ready = max(measurement.last_pod_ready, now)
             if record.cause:
                 measurement.times[REQUEST_TO_READY].append(now - record.cause.due)
                 record.cause.extend_to(now)

@@ -134,6 +134,8 @@ class Preparation:
 
     def _build_query(self, resource: Resource) -> str:
         path = resource.build_path("" if self._spans_namespaces else self.target.namespace)
+        if self.plan.is_for_operator:  # it may replace the labels of a copy
+            return f"{path}?"
         is_private = resource.is_namespaced and not self._spans_namespaces and not self.plan.namespace
         # An operator's pods lack the run's label.
         if is_private or (resource == _PODS and any(each.is_custom for each in self.plan.all_sources)):

@@ -42,6 +42,7 @@ PAIRED_CHANGE = (
 )
 DRIFT = "drift could explain the change"
 SCATTER = "its runs vary too much"
+REDEFINED = "its definition has changed"
 AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
 COUNTER = "per object"
 """The unit of rows that a result leaves out if they are 0."""
@@ -112,7 +113,11 @@ def compare_rows(before: Result, after: Result) -> list[RowChange]:
     judged = sum(not is_detail(second) for _, second in pairs)
     changes = []
     for first, second in pairs:
-        if is_detail(second):
+        if first.definition != second.definition:
+            outcome = "redefined", "" if is_detail(second) else REDEFINED
+        elif first.is_incomplete or second.is_incomplete:
+            outcome = "incomplete", "" if is_detail(second) else "its count is incomplete"
+        elif is_detail(second):
             outcome = "", ""
         elif before.invalid or after.invalid:
             outcome = "no verdict", "a run was invalid"
@@ -128,10 +133,13 @@ def compare_rows(before: Result, after: Result) -> list[RowChange]:
 def _rows_by_key(result: Result, other: Result) -> dict[tuple[str, str], Row]:
     """Returns the rows of ``result``, with zeros for the counters that only ``other`` has."""
     rows = {(row.name, row.unit): row for row in result.rows}
-    runs = max((len(row.samples) for row in result.rows if row.unit == COUNTER), default=0)
+    counter = next((row for row in result.rows if row.unit == COUNTER), None)
     for row in other.rows:
-        if runs and row.unit == COUNTER:
-            rows.setdefault((row.name, row.unit), replace(row, samples=[0.0] * runs))
+        if counter and row.unit == COUNTER:
+            zeros = replace(
+                counter, name=row.name, is_detail=row.is_detail, samples=[0.0] * len(counter.samples)
+            )
+            rows.setdefault((row.name, row.unit), zeros)
     return rows
 
 
@@ -162,7 +170,15 @@ def compare(before: Result, after: Result) -> Result:
         summary.append(
             [second.name, figure(first.median), figure(second.median), second.unit, change, outcome]
         )
-        rows.append(replace(second, name=f"{second.name}, before", samples=first.samples, side=1))
+        rows.append(
+            replace(
+                second,
+                name=f"{second.name}, before",
+                samples=first.samples,
+                is_incomplete=first.is_incomplete,
+                side=1,
+            )
+        )
         rows.append(replace(second, name=f"{second.name}, after", side=0))
     warnings = [note for result in (before, after) for note in busy.warning(result.machine)]
     notes = list(dict.fromkeys(before.notes + after.notes + warnings))
@@ -178,6 +194,10 @@ def compare(before: Result, after: Result) -> Result:
     ):
         notes.insert(0, PAIRED_CHANGE)
     doubts = {each.doubt for each in changes}
+    if REDEFINED in doubts:
+        notes.append(
+            "The releases that wrote these results measure the redefined rows differently: repeat the older run."
+        )
     if "too few runs" in doubts:
         notes.append(f"To tell a change from noise, a row needs {LEAST_RUNS} runs or turns on each side.")
     if suspects := [each.after.name for each in changes if each.doubt == SCATTER]:
@@ -195,6 +215,9 @@ def compare(before: Result, after: Result) -> Result:
         summary=summary,
         notes=notes,
         invalid=invalid,
+        sweep=None,
+        checks=after.checks
+        + [replace(each, text=f"before: {each.text}") for each in before.guarantees.values()],
         facts=_merge_facts(before.facts, after.facts),
         server={side: each.server_name for side, each in sides.items() if each.server},
         timelines=[
@@ -225,6 +248,8 @@ def _merge_facts(before: dict[str, str], after: dict[str, str]) -> dict[str, str
 
 
 def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
+    if before.definition != after.definition:
+        return ""
     pairs = [(before.median, after.median)]
     if is_paired and len(before.samples) == len(after.samples):
         pairs = list(zip(before.samples, after.samples, strict=True))
@@ -276,7 +301,7 @@ def merged(results: list[Result]) -> Result:
     """Returns one result whose samples are the medians of ``results``."""
     rows: dict[tuple[str, str], Row] = {}
     for row in (row for result in results for row in result.rows):
-        rows.setdefault((row.name, row.unit), replace(row, samples=[]))
+        rows.setdefault((row.name, row.unit), replace(row, samples=[])).is_incomplete |= row.is_incomplete
     for result in results:
         medians = {(row.name, row.unit): row.median for row in result.rows}
         for key, row in rows.items():
@@ -287,5 +312,10 @@ def merged(results: list[Result]) -> Result:
     machine = max((result.machine for result in results), key=busy.share_of)
     notes = [note for result in results for note in result.notes if note not in busy.warning(result.machine)]
     notes = [*dict.fromkeys(notes), *busy.warning(machine)]
-    result = replace(results[-1], machine=machine, rows=list(rows.values()), notes=notes, summary=[])
+    result = replace(
+        results[-1], machine=machine, rows=list(rows.values()), notes=notes, summary=[], guarantees={}
+    )
+    for each in results:
+        for name, check in each.guarantees.items():
+            result.add_guarantee(name, check)
     return replace(result, checks=result.check_thresholds())

@@ -8,18 +8,20 @@ import sys
 from argparse import SUPPRESS, ArgumentTypeError, Namespace
 from contextlib import suppress
 from dataclasses import fields
+from functools import partial
 from pathlib import Path
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.names import name_is_dns_label
 from kube.bench import harness
+from kube.bench.definition import MOST_CONNECTIONS
 from kube.bench.errors import BenchmarkError
 from kube.bench.harness import Parser, add_kubeconfig_options, amount, check_cluster_flags, count
 from kube.bench.inputs import effects
 from kube.bench.inputs.plan import SHIPPED, Plan
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result
-from kube.bench.run import RunOptions, run_plan
+from kube.bench.run import RunOptions, check_options, run_plan
 from kube.bench.worker import run_worker
 from kube.scenarios.inputs.values import RatePerSecond, Seconds, decode_custom_value
 
@@ -42,7 +44,7 @@ def add_options(parser: Parser) -> None:
     )
     parser.option("--count", None, "the number of copies [that of the workload file, or 1]")
     parser.option(
-        "--rate", None, "copies per second in every step, as in 50 or 600/min [all at once]", type=_rate
+        "--rate", None, "copies per second in every step, as in 50 or 600/min [all at once]", type=parse_rate
     )
     parser.option(
         "--until",
@@ -55,9 +57,19 @@ def add_options(parser: Parser) -> None:
         "--timeout",
         None,
         "the time without progress that makes a run invalid [60s]",
-        type=_seconds,
+        type=parse_seconds,
         metavar="TIME",
     )
+    for name, least, text in (
+        ("watchers", 0, "extra watches"),
+        ("connections", 1, "the limit of requests in flight"),
+    ):
+        parser.option(
+            f"--{name}",
+            None,
+            f"{text}, in the steps that have this field, or else in all",
+            type=partial(_connections, least),
+        )
     parser.runs(3)
     parser.add_argument("--piped", type=Path, help=SUPPRESS)
     parser.add_argument(
@@ -78,8 +90,15 @@ def add_options(parser: Parser) -> None:
     add_kubeconfig_options(parser)
     own = parser.add_argument_group("the `kube up` that is started without --kubeconfig").add_argument
     own("--up", metavar="OPTIONS", help="its options, in quotes, as in --up '--replicas 1'")
+    own("--members", type=int, choices=(1, 3, 5), help="the members of its store [3]")
     own("--nodes", type=count, metavar="N", help="its simulated nodes [enough for all pods]")
     own("--profile", metavar="FILE", help="write its cProfile statistics to this file")
+
+
+def _connections(least: int, text: str) -> int:
+    if not least <= count(text) <= MOST_CONNECTIONS:
+        raise ArgumentTypeError(f"{text!r} is not from {least} to {MOST_CONNECTIONS}")
+    return int(text)
 
 
 def _namespace(text: str) -> str:
@@ -96,13 +115,13 @@ def _effects(text: str) -> list[str]:
     return names
 
 
-def _rate(text: str) -> float:
+def parse_rate(text: str) -> float:
     with suppress(ArgumentTypeError):
         return amount(text)
     return _decode_option(RatePerSecond, text)
 
 
-def _seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
     return _decode_option(Seconds, text)
 
 
@@ -122,6 +141,8 @@ def read_plan(options: Namespace) -> Plan:
             until=options.until,
             rate=options.rate,
             timeout=options.timeout,
+            watchers=options.watchers,
+            connections=options.connections,
             namespace=options.namespace,
             data=options.piped.read_bytes() if options.piped else None,
         )
@@ -129,13 +150,23 @@ def read_plan(options: Namespace) -> Plan:
         raise BenchmarkError(str(error)) from None
 
 
-def run(report: Report, options: Namespace) -> None:
-    check_cluster_flags(options, ("up", "nodes", "profile"))
-    report.result.description = DESCRIPTION
-    del report.result.settings["piped"]
+def read_options(options: Namespace) -> tuple[Plan, RunOptions]:
+    """Checks all that needs no cluster. Raises BenchmarkError."""
+    check_cluster_flags(options, ("up", "nodes", "profile", "members"))
+    plan = read_plan(options)
     chosen = RunOptions(**{each.name: getattr(options, each.name) for each in fields(RunOptions)})
     try:
-        run_plan(report, read_plan(options), chosen)
+        check_options(plan, chosen)
+    except ConfigFileError as error:
+        raise BenchmarkError(str(error)) from None
+    return plan, chosen
+
+
+def run(report: Report, options: Namespace) -> None:
+    report.result.description = DESCRIPTION
+    del report.result.settings["piped"]
+    try:
+        run_plan(report, *read_options(options))
     except ConfigFileError as error:
         raise BenchmarkError(str(error)) from None
 

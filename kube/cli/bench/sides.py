@@ -4,6 +4,7 @@ import shlex
 import shutil
 import sys
 from argparse import Namespace
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -112,7 +113,7 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
         flags = []
         title = f"{label} ({' '.join(f'--{name} {shlex.quote(value)}' for name, value in cluster.items())})"
         if "kubeconfig" in cluster:
-            _confirm_once(cluster, shared, ask=not options.yes)
+            confirm_once(cluster, partial(_preview, shared), ask=not options.yes)
             flags.append("--yes")
         elif options.nodes:
             flags.append(f"--nodes={options.nodes}")
@@ -121,15 +122,16 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
     return sides[0], sides[1]
 
 
-def _confirm_once(cluster: dict[str, str], arguments: list[str], *, ask: bool) -> None:
+def _preview(arguments: list[str]) -> str:
+    from kube.cli.bench import run  # noqa: PLC0415  # slow to import
+
+    return run.read_plan(parse("run", run, arguments)).preview()
+
+
+def confirm_once(cluster: dict[str, str], preview: Callable[[], str], *, ask: bool) -> None:
     """Also pins the context, so that `kubectl config use-context` can't send later turns to an unconfirmed server."""
     from kube.bench.http import kubeconfig  # noqa: PLC0415  # slow to import
     from kube.client.kubeconfig.kubeconfig import load  # noqa: PLC0415  # slow to import
-
-    def preview() -> str:
-        from kube.cli.bench import run  # noqa: PLC0415  # slow to import
-
-        return run.read_plan(parse("run", run, arguments)).preview()
 
     path = Path(cluster["kubeconfig"])
     try:

@@ -24,6 +24,9 @@ def merge_turns(turns: list[Turn]) -> tuple[Result, Result]:
         replace(compare.merged(list(runs)), alternation=alternation) for runs in zip(*used, strict=True)
     )
     if len(used) < len(turns):
+        for merged, runs in zip((before, after), zip(*turns, strict=True), strict=True):
+            merged.guarantees = compare.merged(list(runs)).guarantees  # a busy machine excuses no lost write
+            merged.checks = merged.check_thresholds()
         note = f"The machine was busy in {len(turns) - len(used)} of {len(turns)} turns, which were left out."
         before, after = (replace(each, notes=[*each.notes, note]) for each in (before, after))
     return before, after

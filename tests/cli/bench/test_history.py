@@ -260,7 +260,11 @@ def test_a_group_has_one_report(measured):
     [
         ({"checks": [Check("not checked", "a")]}, 3, ".html .json"),
         ({"invalid": ["why"], "steps": {"a": "1"}}, 3, ".html .json .md"),
-        ({"rows": [Row("x", "ms", [1])], "summary": [["a"], ["b"]]}, 0, ".html .json .md .svg"),
+        (
+            {"rows": [Row(name, "ms", [1]) for name in "xy"], "summary": [["a"], ["b"]]},
+            0,
+            ".html .json .md .svg",
+        ),
     ],
 )
 def test_the_result_decides_the_exit_status_and_the_files(fields, status, suffixes, monkeypatch, capsys):

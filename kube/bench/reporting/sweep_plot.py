@@ -1,0 +1,63 @@
+"""Draws a sweep as one plot: a line of small charts for each step, with the option's values on their x axes."""
+
+from collections.abc import Iterator
+from html import escape
+
+from kube.bench.reporting.overview import MAIN_TIMES
+from kube.bench.reporting.results import Result, Row, Sweep, figure
+from kube.scenarios.reporting.charts import compute_numeric_axis_ticks
+
+_VERBS = ("create", "patch", "delete", "get")
+_COLUMNS = (
+    ("throughput",),
+    ("write pause", *(f"{name} p50" for name in MAIN_TIMES), *(f"{verb} latency p50" for verb in _VERBS)),
+    ("watch lag p50",),
+)
+"""Each column shows the first of these rows that the step has."""
+_CELL_WIDTH = 300
+_CELL_HEIGHT = 180
+_LEFT = 52
+_RIGHT = 288
+_TOP = 30
+_BOTTOM = 140
+WIDTH = _CELL_WIDTH * len(_COLUMNS)
+
+
+def draw_sweep(result: Result, sweep: Sweep) -> tuple[str, int]:
+    """Returns SVG shapes and their height."""
+    rows = {row.name: row for row in result.rows}
+    cells = []
+    for line, step in enumerate(result.steps):
+        for column, names in enumerate(_COLUMNS):
+            for name in names:
+                keys = (f"{step}: {name}, {label}" for label in sweep.labels)
+                if found := {index: rows[key] for index, key in enumerate(keys) if key in rows}:
+                    place = f"translate({column * _CELL_WIDTH} {line * _CELL_HEIGHT})"
+                    shapes = "".join(_draw_cell(f"{step}: {name}", found, sweep))
+                    cells.append(f'<g class="l{column}" transform="{place}">{shapes}</g>')
+                    break
+    return "\n".join(cells), _CELL_HEIGHT * len(result.steps)
+
+
+def _draw_cell(title: str, rows: dict[int, Row], sweep: Sweep) -> Iterator[str]:
+    """The line joins the medians, and each dot is a turn. ``rows`` are keyed by the index of their value."""
+    top = 1.2 * max(max(row.samples) for row in rows.values()) or 1.0
+
+    def x(index: float) -> float:
+        return round(_LEFT + (_RIGHT - _LEFT) * (index + 0.5) / len(sweep.values), 1)
+
+    def y(value: float) -> float:
+        return round(_BOTTOM - (_BOTTOM - _TOP) * value / top, 1)
+
+    yield f'<text class="label" x="{_LEFT}" y="18">{escape(title)} ({escape(rows[min(rows)].unit)})</text>'
+    for tick in compute_numeric_axis_ticks(top, 4):
+        yield f'<path class="grid" d="M{_LEFT} {y(tick)}H{_RIGHT}"/>'
+        yield f'<text class="value" x="{_LEFT - 6}" y="{y(tick)}" dy="4">{figure(tick)}</text>'
+    for index, value in enumerate(sweep.values):
+        yield f'<text class="time" x="{x(index)}" y="{_BOTTOM + 14}">{escape(value)}</text>'
+    yield f'<text class="time" x="{(_LEFT + _RIGHT) / 2}" y="{_BOTTOM + 28}">{escape(sweep.option)}</text>'
+    points = "L".join(f"{x(index)} {y(row.median)}" for index, row in rows.items())
+    yield f'<path class="line" d="M{points}"/>'
+    for index, row in rows.items():
+        yield from (f'<circle class="sample" cx="{x(index)}" cy="{y(each)}" r="2"/>' for each in row.samples)
+        yield f'<text class="label time" x="{x(index)}" y="{y(max(row.samples))}" dy="-7">{row.mark(figure(row.median))}</text>'

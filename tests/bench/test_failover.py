@@ -1,0 +1,110 @@
+"""Steps that stop members of the store, and the guarantees that they check."""
+
+from array import array
+
+import pytest
+
+from kube.bench import BenchmarkError
+from kube.bench.reporting import page
+from kube.bench.running.failover import check_delivery
+from kube.cli.bench import run as run_command
+from tests.bench.manifests import obj, plan_of, save_steps
+from tests.bench.running.test_steps import SECRET
+from tests.bench.test_calibration import play_store
+from tests.bench.test_run import process, run  # noqa: F401  # a fixture
+
+STOP = {"at": "500ms", "stop": "leader"}
+
+
+@pytest.fixture(autouse=True)
+def in_the_default_namespace(monkeypatch):
+    monkeypatch.setattr("kube.bench.http.target.generate_run_id", lambda: "default")
+
+
+def run_with_faults(*faults, action="create", **fields):
+    result = run(
+        plan_of(SECRET, {"name": "it", action: "a", "rate": "1/s", "faults": faults, **fields}, count=2)
+    )
+    assert result.invalid == []
+    return result
+
+
+def list_doubts(result):
+    return {name: each.outcome for name, each in result.guarantees.items() if each.outcome != "holds"}
+
+
+def test_a_quorum_that_no_fault_restores_is_a_failed_check_with_incomplete_figures(fake):
+    play_store(fake, has_quorum=False)
+    result = run_with_faults(STOP, timeout="1s")
+    assert list_doubts(result) == {"it: recovery": "fails"}
+    assert all(row.is_incomplete == row.name.startswith("it: ") for row in result.rows)
+    assert page.page("w", [result]).count(">leader stopped</text>") == 2
+
+
+def test_a_stop_after_the_last_write_proves_nothing_and_is_undone(fake):
+    play_store(fake, has_quorum=True)
+    result = run_with_faults(STOP | {"at": "9s"})
+    assert list_doubts(result) == {"it: recovery": "not checked"}
+    assert "it: write pause" not in [row.name for row in result.rows]
+    assert len(fake.lines("start-member")) == 1
+
+
+@pytest.mark.parametrize(("action", "status"), [("create", 404), ("create", 200), ("delete", 200)])
+def test_a_write_that_the_store_has_forgotten_is_found(fake, action, status):
+    play_store(fake, has_quorum=True)
+    fake.respond("GET .*/web-1$", status, metadata={"resourceVersion": "1"})
+    assert list_doubts(run_with_faults(STOP, action=action)) == {"it: durability": "fails"}
+
+
+@pytest.mark.parametrize("action", ["create", "delete"])
+@pytest.mark.parametrize("copies", [0, 2])
+def test_an_event_that_one_watcher_misses_or_gets_twice_is_found(fake, action, copies):
+    send = fake._send
+    disturbed = []
+
+    def disturb(socket, line, data):
+        if not disturbed and len(fake._watches) == 4 and socket is list(fake._watches)[-1]:
+            disturbed.append(data)
+            data *= copies
+        if data:
+            send(socket, line, data)
+
+    fake._send = disturb
+    play_store(fake, has_quorum=True)
+    assert list_doubts(run_with_faults(STOP, action=action, watchers=2)) == {"it: delivery": "fails"}
+
+
+def test_events_out_of_order_are_found():
+    assert "out of order" in check_delivery([(array("q", each), {1, 2}) for each in ([1, 2], [2, 1])]).text
+
+
+def test_a_failed_create_is_repeated_and_may_have_taken_effect(fake):
+    def fail_next_create():
+        fake.respond("POST .*secrets$", 504, times=2)
+        fake.respond("POST .*/secrets$", 409, times=1)
+
+    play_store(fake, has_quorum=True)
+    fake.call_later(0.9, fail_next_create)
+    fake.on_change = lambda _, tree: (
+        tree["metadata"]["name"] == "web-2" and fake.put(obj("Secret", "web-3"), after=1.005)
+    )
+    result = run_with_faults(STOP)
+    assert list_doubts(result) == {}
+    assert {row.name: row.median for row in result.rows}["it: failed requests"] == 2
+
+
+@pytest.mark.parametrize(
+    ("faults", "option", "message"),
+    [
+        ([STOP], "--kubeconfig=absent", "the command's own store"),
+        ([STOP] * 3, "--members=3", r"faults\[2\]: there is no leader while 1 of 3"),
+        ([STOP | {"stop": "follower"}], "--up=--replicas 1", "no follower while 1 of 1"),
+        ([STOP, {"at": 1, "start": "follower"}], "--members=5", "no such member is stopped"),
+        ([STOP, {"at": 0, "start": "all"}], "--members=5", "in the order of their times"),
+        ([{"at": 0}], "--members=5", "either stop or start"),
+    ],
+)
+def test_an_impossible_fault_is_refused_before_a_cluster_starts(fake, faults, option, message):
+    with pytest.raises(BenchmarkError, match=message):
+        run_command.measure("run", [str(save_steps(SECRET, {"delete": "a", "faults": faults})), option])
+    assert fake.lines() == []
