@@ -363,6 +363,8 @@ ROWS: dict[str, Row | str] = {
     "fault add": commands("fault add delay --resource=secrets --seconds=1ms", "fault list", "fault delete --all"),
     "fault list": "see fault add",
     "fault delete": "see fault add",
+    "fault stop": "it prints only the number of a member",
+    "fault start": "it prints only the numbers of members",
     "settled": commands("settled --quiet=10ms"),
     "advance": advance,
     "snapshot": commands("snapshot saved"),  # the file has the Secrets, and only its owner can read it

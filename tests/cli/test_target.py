@@ -24,6 +24,8 @@ FINDERS = {
     "fault add": "fail",
     "fault delete": "1",
     "fault list": "",
+    "fault start": "",
+    "fault stop": "leader",
     "kubeconfig": "",
     "requests": "",
     "settled": "",
