@@ -39,6 +39,7 @@ def test_a_quorum_that_no_fault_restores_is_a_failed_check_with_incomplete_figur
     assert list_doubts(result) == {"it: recovery": "fails"}
     assert all(row.is_incomplete == row.name.startswith("it: ") for row in result.rows)
     assert page.page("w", [result]).count(">leader stopped</text>") == 2
+    assert "<figcaption>leader stopped at 0.5 s<" in page.page("w", [result])
 
 
 def test_a_stop_after_the_last_write_proves_nothing_and_is_undone(fake):

@@ -197,7 +197,9 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     else:
         drawn = charts.draw_line_chart(timeline.series, scale)
     if timeline.failures:
-        drawn = f'<div class="failures">{drawn}</div>'
+        # The chart leaves out a label that would overlap another.
+        caption = "; ".join(f"{each.what} at {each.begin:.1f} s" for each in timeline.failures)
+        drawn = f'<div class="failures">{drawn}</div><figcaption>{escape(caption)}</figcaption>'
     return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {figure(scale.seconds)} s</p>{drawn}</figure>"
 
 

@@ -10,6 +10,8 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+from kube.base.arguments import find_misspelled_name
+
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
 SERVER_CHART = "The server's processor time and memory"
@@ -153,7 +155,9 @@ class Result(Struct, kw_only=True):
         for each in self.thresholds:
             row = rows.get(each.row)
             if row is None or self.invalid:
-                checks.append(Check("not checked", f"{each.row} has no valid measurement"))
+                near = None if self.invalid else find_misspelled_name(each.row, rows)
+                hint = f"; did you mean {near}?" if near else ""
+                checks.append(Check("not checked", f"{each.row} has no valid measurement{hint}"))
                 continue
             if row.is_incomplete:
                 checks.append(Check("not checked", f"{each.row} is incomplete"))

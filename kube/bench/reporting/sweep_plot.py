@@ -10,10 +10,12 @@ from kube.scenarios.reporting.charts import compute_numeric_axis_ticks
 _VERBS = ("create", "patch", "delete", "get")
 _COLUMNS = (
     ("throughput",),
-    ("write pause", *(f"{name} p50" for name in MAIN_TIMES), *(f"{verb} latency p50" for verb in _VERBS)),
+    (*(f"{name} p50" for name in MAIN_TIMES), *(f"{verb} latency p50" for verb in _VERBS)),
     ("watch lag p50",),
 )
 """Each column shows the first of these rows that the step has."""
+_COLUMNS_WITH_FAULTS = (("throughput",), ("write pause",), ("watch lag max",))
+"""A median would hide a short outage."""
 _CELL_WIDTH = 300
 _CELL_HEIGHT = 180
 _LEFT = 52
@@ -28,7 +30,8 @@ def draw_sweep(result: Result, sweep: Sweep) -> tuple[str, int]:
     rows = {row.name: row for row in result.rows}
     cells = []
     for line, step in enumerate(result.steps):
-        for column, names in enumerate(_COLUMNS):
+        has_faults = any(f"{step}: write pause, {label}" in rows for label in sweep.labels)
+        for column, names in enumerate(_COLUMNS_WITH_FAULTS if has_faults else _COLUMNS):
             for name in names:
                 keys = (f"{step}: {name}, {label}" for label in sweep.labels)
                 if found := {index: rows[key] for index, key in enumerate(keys) if key in rows}:

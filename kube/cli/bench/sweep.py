@@ -53,7 +53,9 @@ def plan_sweep(arguments: list[str], options: Namespace) -> tuple[Sweep, list[Si
 def _parse_sweep(given: list[str]) -> Sweep:
     option, _, listed = given[0].partition("=")
     values = [each.strip() for each in listed.split(",")]
-    if len(given) > 1 or option not in SWEPT_OPTIONS:
+    if len(given) > 1:
+        raise click.UsageError("a run can sweep only one option, so give --sweep once")
+    if option not in SWEPT_OPTIONS:
         raise click.UsageError(
             f"--sweep varies one of {', '.join(SWEPT_OPTIONS)}, as in --sweep members=1,3,5"
         )
@@ -122,7 +124,7 @@ def _build_table(results: Mapping[str, Result]) -> list[list[str]]:
         row.name: row.unit
         for each in results.values()
         for row in each.rows
-        if not row.is_detail or row.name.endswith("watch lag p50")
+        if not row.too_few_values and (not row.is_detail or row.name.endswith("watch lag p50"))
     }
     lines = [[name, *(each.get(name, "") for each in columns), unit] for name, unit in units.items()]
     return [["", *results, "unit"], *lines]

@@ -9,7 +9,7 @@ import pytest
 
 from kube.bench.inputs.plan import Plan
 from kube.bench.reporting import page
-from kube.bench.reporting.results import Check, Result, Row, as_csv
+from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, as_csv
 from kube.cli.bench import command, compare, turns
 from tests.cli.bench.test_command import QUIET, in_a_folder_of_its_own, options, saved  # noqa: F401  # a fixture
 from tests.cli.bench.test_history import RESULTS, exit_status
@@ -57,6 +57,7 @@ def test_an_invalid_value_is_not_repeated_and_the_others_keep_their_figures(valu
     ("sweep", "message"),
     [
         ("members=1,2", "invalid choice"),
+        ("members=1,3 --sweep=count=1,2", "give --sweep once"),
         ("members=3,3", "all differ"),
         ("member=1,3", "varies one of members"),
         ("watchers=10,1,000", "write 1000"),
@@ -85,6 +86,28 @@ def test_watchers_replace_those_of_the_file_or_go_to_every_step(name, watchers):
 def test_a_name_is_no_formula_in_a_spreadsheet(name):
     _, line = csv.reader(as_csv([Result(benchmark="b", rows=[Row(name, "ms", [-1.0])])]).splitlines())
     assert line[1:4] == [f"'{name}", "ms", "-1.0"]
+
+
+def test_the_plot_shows_the_longest_watch_lag_of_a_step_with_faults():
+    names = ["b: write pause", *(f"{step}: watch lag {column}" for step in "ab" for column in ("p50", "max"))]
+    rows = [Row(f"{name}, members=1", "ms", [1.0]) for name in names]
+    plot = page.plot(
+        Result(benchmark="b", rows=rows, steps={"a": "", "b": ""}, sweep=Sweep("members", ["1", "3"]))
+    )
+    assert [name for name in names if name in plot] == [
+        "b: write pause",
+        "a: watch lag p50",
+        "b: watch lag max",
+    ]
+
+
+def test_a_misspelled_threshold_names_the_row_that_was_measured():
+    result = Result(
+        benchmark="b",
+        rows=[Row("requests: patch pods", "", [1.0])],
+        thresholds=[Threshold("requests: patch pod", 2, False)],
+    )
+    assert result.check_thresholds()[0].text.endswith("did you mean requests: patch pods?")
 
 
 def test_a_row_that_is_alone_gets_no_bar():
