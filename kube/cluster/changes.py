@@ -16,12 +16,21 @@ _MAX_WAIT_SECONDS: Final = 60.0
 class ClusterChanges:
     def __init__(self) -> None:
         self._tasks = TaskOwner("changes", on_error=lambda *_: None)
+        self._running: dict[asyncio.Task[None], str] = {}
         self._abandoned: dict[asyncio.Task[None], str] = {}
         """The subjects of the running changes whose callers were cancelled."""
 
-    async def run(self, subject: str, change: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Waits for abandoned changes of the same subject first. Raises RuntimeError if the cluster stops."""
-        if len(self._tasks):
+    async def run(
+        self,
+        subject: str,
+        change: Callable[[], Coroutine[Any, Any, None]],
+        on_start: Callable[[str], None] | None = None,
+    ) -> None:
+        """Waits for abandoned changes of the same subject first. Raises RuntimeError if the cluster stops.
+
+        ``on_start`` gets the subject one loop iteration before ``change`` runs.
+        """
+        if subject in self._running.values():
             await asyncio.sleep(0)  # a caller that was just cancelled abandons its change when it next runs
         for earlier in [task for task, other in self._abandoned.items() if other == subject]:
             await wait_for_task(earlier, _MAX_WAIT_SECONDS)
@@ -30,6 +39,10 @@ class ClusterChanges:
         context = copy_context()
         context.run(CURRENT_PROCESS.set, None)  # on virtual time, a pod may kill its own node
         task = context.run(self._tasks.start, change(), name=subject)
+        self._running[task] = subject
+        task.add_done_callback(self._running.pop)
+        if on_start is not None:
+            on_start(subject)
         try:
             await wait_for_task(task)
         except asyncio.CancelledError:
