@@ -289,6 +289,7 @@ TABLE_OF_ROWS: dict[tuple[str, str, str], Row] = {
         ),
         None,
         {"conditions": [{**GOOD, "type": "Failed"}]},
+        versioned=True,
     ),
     ("discovery.k8s.io", "v1", "endpointslices"): Row(
         {"addressType": "IPv4", "endpoints": [{"addresses": ["10.1.1.1"]}], "ports": [{"port": 80}]},

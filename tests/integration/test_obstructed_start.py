@@ -26,8 +26,8 @@ from kube.api.types.rbac_v1 import ClusterRole
 from kube.apiserver import start_hooks
 from kube.apiserver.bootstrap.objects import DefaultObjectBootstrapper
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.cluster import cluster as cluster_module
 from kube.cluster import start as cluster_start
+from kube.cluster import start as start_module
 from kube.sdk.client import Client
 from kube.store.errors import NoLeaderError
 
@@ -289,7 +289,11 @@ async def test_a_start_that_fails_names_the_last_error(monkeypatch: pytest.Monke
 
     monkeypatch.setattr(DefaultObjectBootstrapper, "ensure_namespaces", without_leader)
     monkeypatch.setattr(
-        cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
+        start_module,
+        "asyncio",
+        SimpleNamespace(
+            **vars(asyncio) | {"timeout": lambda seconds: limit if seconds else asyncio.timeout(None)}
+        ),
     )
     with pytest.raises(TimeoutError, match=r"the API server was not ready .*: etcdserver: no leader"):
         await Cluster().start()
