@@ -102,8 +102,10 @@ class TimerScheduler:
     async def _run_timer_loop(self) -> None:
         while self._heap:
             self._sleeping_until = self._heap[0][0]
+            remaining = self._sleeping_until - self._clock.monotonic()
             # Sleep even for 0 s, so that a chain of zero-delay timers cannot block the event loop.
-            await self._clock.sleep(max(self._sleeping_until - self._clock.monotonic(), 0.0))
+            # Virtual time does not advance by a rounding error, so any other sleep lasts at least 2 ns.
+            await self._clock.sleep(max(remaining, 2e-9) if remaining > 0 else 0.0)
             self._fire_due_timers(self._clock.monotonic(), next(self._sequence))
         self._sleeping_until = None
         self._sleeper = None
