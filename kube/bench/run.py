@@ -190,9 +190,12 @@ def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> Non
 
 class _InvalidStepError(BenchmarkError):
     def __init__(self, step: str, cause: BenchmarkError) -> None:
-        super().__init__(str(cause))
+        super().__init__(step, cause)
         self.step = step
         self.cause = cause
+
+    def __str__(self) -> str:
+        return str(self.cause)
 
 
 @contextmanager
