@@ -55,7 +55,7 @@ class ActorCell:
         self._core = supervisor.core
         self._factory = factory
         self._variables = copy_context()
-        """Stops and restarts run in the context of the first start, whoever causes them."""
+        """The context variables at the actor's first start. Every stop and restart runs with a copy of them."""
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._started: Reply[bool] = Reply()
         self.children: Supervisor | None = None

@@ -14,7 +14,7 @@ from kube.actors.runtime.errors import AskCycleError
 from kube.actors.runtime.mailbox import Entry, Mailbox
 
 ACTOR: Final[ContextVar[Mailbox | None]] = ContextVar("kube_actor", default=None)
-"""The actor whose handler or hook runs or has started this code. It is None in the tasks of `context.tasks`."""
+"""The current actor's mailbox. Tasks inherit it from a handler or hook, except those of `context.tasks`."""
 HANDLING: Final[ContextVar[Entry | None]] = ContextVar("kube_actor_message", default=None)
 """The message or hook that this code runs for. A plain handler of a `tell` can't wait, and may see None."""
 

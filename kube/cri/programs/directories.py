@@ -33,7 +33,7 @@ class PodDirectories:
     def __init__(self, kept: Path | None = None) -> None:
         self.kept = kept
         self._roots: dict[Path | None, Path] = {}
-        """The temporary directories by their parent, which is None for the system's default."""
+        """Maps a parent directory to our temporary directory in it. The key None is the system's default."""
 
     @property
     def temporary(self) -> list[Path]:
