@@ -24,6 +24,7 @@ from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
+from tests.counts import restoring_counts
 from tests.e2e.harness import REPOSITORY, missing
 from tests.leftovers import assert_store_released, leaving_nothing
 
@@ -45,6 +46,8 @@ Serve = Callable[..., Awaitable[Serving]]
 async def serve(request: pytest.FixtureRequest) -> AsyncIterator[Serve]:
     """Starts a store and serves it. The fixture closes everything after the test."""
     async with leaving_nothing(), AsyncExitStack() as parts:
+        # gRPC's library keeps a thread while any channel exists. This one never connects.
+        await parts.enter_async_context(grpc.aio.insecure_channel("unix:unused"))
 
         async def start(
             replicas: int = 1, config: EtcdServerConfig | None = None, tls: Any = None, **store: Any
@@ -60,6 +63,8 @@ async def serve(request: pytest.FixtureRequest) -> AsyncIterator[Serve]:
             parts.callback(assert_store_released, local, leaves_leases="leaves_leases" in request.keywords)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))
             host, port = await server.listen("127.0.0.1", 0, tls)
+            # gRPC's client keeps its connection until its last call is garbage collected.
+            await parts.enter_async_context(restoring_counts(ignore=("descriptor",)))
             return Serving(local, server, f"{host}:{port}", system)
 
         yield start

@@ -6,6 +6,7 @@ import pytest
 from kube.actors.network import route_waits
 from kube.actors.network.service_listeners import lookups
 from tests.actors.network.service_listeners.world import World
+from tests.counts import restoring_counts
 from tests.leftovers import leaving_nothing
 
 
@@ -22,7 +23,9 @@ async def world(monkeypatch):
         monkeypatch.setattr(module, "PROPAGATION_SECONDS", 1e6)
     async with leaving_nothing(), World() as world:
         world.complete_lists()
-        yield world
+        async with restoring_counts():
+            yield world
+            world.delete_everything()
 
 
 @pytest.fixture

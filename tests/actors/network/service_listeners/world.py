@@ -2,7 +2,7 @@
 
 import asyncio
 import socket
-from contextlib import AsyncExitStack, closing, contextmanager
+from contextlib import AsyncExitStack, ExitStack, closing, contextmanager
 from types import SimpleNamespace
 
 import msgspec
@@ -17,6 +17,7 @@ from kube.apiserver.testbench.faults import Rule
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.base.chance import SeededRandom
 from kube.cri.programs.running import ProgramPod
+from kube.proxy.server_index import NODES
 from tests.clock import FakeClock
 from tests.cri.network.objects import namespace
 from tests.proxy.objects import endpoint, endpoint_slice
@@ -74,6 +75,7 @@ class World(AsyncExitStack):
         self.network = LoopbackServiceNetwork(system, None, nodes, lambda: self.api_url)
         self.push_async_callback(self.network.aclose)
         self._objects = {}
+        self._pods = self.enter_context(ExitStack())
         self.put(namespace("default"), node("here"))
 
     def put(self, *objects):
@@ -86,6 +88,15 @@ class World(AsyncExitStack):
         old = self._objects.pop((type(old), old.metadata.name))
         self.network.apply_change(ObjectChanged(None, type(old), old, None))
 
+    def delete_everything(self):
+        self._pods.close()
+        self.network.begin_sync()
+        self.complete_lists()
+        listeners = self.network._listeners
+        for key in [key for key in listeners.by_key if key.name == NODES]:
+            listeners.close(key)  # a published NodePort stays for the life of the cluster
+        self.network._ports.close()  # so does the lock on a block of ports
+
     def complete_lists(self, kinds=KINDS):
         for kind in kinds:
             self.network.apply_change(ObjectChanged(None, kind, None, None))
@@ -93,6 +104,7 @@ class World(AsyncExitStack):
     def start_pod(self, name, *ips, **spec):
         started = ProgramPod(name, "default", pod(name, **spec), ips)
         self.network.add_pod(started)
+        self._pods.callback(lambda: started.is_removed or self.network.remove_pod(started))
         return started
 
     async def serve(self, server, port=0):
@@ -102,7 +114,7 @@ class World(AsyncExitStack):
             with closing(writer):
                 writer.write(server.uid.encode())
 
-        listening = self.enter_context(closing(await asyncio.start_server(greet, "127.0.0.1", port)))
+        listening = self._pods.enter_context(closing(await asyncio.start_server(greet, "127.0.0.1", port)))
         server.target = listening.sockets[0].getsockname()
 
     def look_up(self, client, name="web", port=80):
