@@ -2,9 +2,11 @@
 
 import os
 import shutil
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import cached_property
+from itertools import islice
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
@@ -20,6 +22,7 @@ node's directory, because node names can't contain an underscore.
 _PODS_DIR_NAME: Final = "program_pods"
 _LOGS_DIR_NAME: Final = "program_logs"
 _TEMPORARY_PREFIX: Final = "kube-pods-"
+_MAX_INLINE_FILES: Final = 300
 _OWNER_FILE_NAME: Final = "owner"
 _TMPFS_DIR: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
@@ -34,6 +37,7 @@ class PodDirectories:
         self.kept = kept
         self._roots: dict[Path | None, Path] = {}
         """Maps a parent directory to our temporary directory in it. The key None is the system's default."""
+        self._remover = ThreadPoolExecutor(1, "kube-pod-files")
 
     @property
     def temporary(self) -> list[Path]:
@@ -105,9 +109,18 @@ class PodDirectories:
     def remove_pod(self, pod_uid: str) -> None:
         """Removes all files of a pod but its logs and PersistentVolumes."""
         for root in self.temporary:
-            remove_tree(root / pod_uid)
+            self._discard(root / pod_uid)
         if self.kept is not None:
-            remove_tree(self.kept / _PODS_DIR_NAME / pod_uid)
+            self._discard(self.kept / _PODS_DIR_NAME / pod_uid)
+
+    def _discard(self, folder: Path) -> None:
+        """Frees the path at once. A thread deletes a large tree, which would block the host's event loop."""
+        with suppress(OSError, RuntimeError):  # no thread starts while Python exits
+            if next(islice(_walk(folder), _MAX_INLINE_FILES, None), None):
+                folder = folder.rename(f"{folder}.removed")
+                self._remover.submit(remove_tree, folder)
+                return
+        remove_tree(folder)
 
     def recover(self, pod_uids: Collection[str]) -> None:
         """Removes what an earlier process has left of all other pods."""
@@ -122,6 +135,7 @@ class PodDirectories:
                     get_logger(USER).warning("a container's log can't be kept", error=str(error))
 
     def close(self) -> None:
+        self._remover.shutdown()
         for root in self.temporary:
             remove_tree(root)
 
@@ -137,6 +151,15 @@ def remove_tree(folder: Path, *, ignore_errors: bool = True) -> None:
                 if not path.is_symlink():
                     path.chmod(0o700)
     shutil.rmtree(folder, ignore_errors=ignore_errors)
+
+
+def _walk(folder: Path | str) -> Iterator[str]:
+    """Unlike ``os.walk``, it reads no more of a directory than its caller consumes."""
+    with os.scandir(folder) as entries:
+        for entry in entries:
+            yield entry.path
+            if entry.is_dir(follow_symlinks=False):
+                yield from _walk(entry.path)
 
 
 def _record_owner(folder: Path) -> None:

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import threading
 import time
 from contextlib import aclosing, closing
 
@@ -11,7 +12,7 @@ import pytest
 from kube import Cluster
 from kube.base.clock import SystemClock
 from kube.cri.programs import directories
-from kube.cri.programs.directories import PodDirectories
+from kube.cri.programs.directories import PodDirectories, remove_tree
 from tests.cri.programs.workloads import build_pod, idle, wait_for_message
 from tests.platforms import needs
 from tests.store.waiting import until
@@ -144,3 +145,23 @@ async def test_pods_without_programs_need_no_directory(shared):
         await cluster.client.delete("pod/web")
         await cluster.client.wait_for_deletion("pod/web")
         assert not list(shared.iterdir())
+
+
+@pytest.mark.parametrize(("files", "is_inline"), [(2, True), (400, False)])
+def test_only_a_few_files_of_a_pod_are_deleted_on_the_event_loop(tmp_path, monkeypatch, files, is_inline):
+    threads = []
+
+    def record_removal(folder):
+        threads.append(threading.current_thread())
+        remove_tree(folder)
+
+    monkeypatch.setattr("kube.cri.programs.directories.remove_tree", record_removal)
+    with closing(PodDirectories(tmp_path)) as directories:
+        removed, other = map(directories.ensure_pod_dir, ("first", "second"))
+        (removed / "volume").mkdir()
+        for number in range(files):
+            (removed / "volume" / str(number)).touch()
+        directories.remove_pod("first")
+        assert not removed.exists()
+    assert list(other.parent.iterdir()) == [other]
+    assert (threading.current_thread() in threads) == is_inline
