@@ -78,7 +78,7 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     default=200,
     show_default=True,
     type=click.IntRange(min=5),
-    help="Milliseconds without a heartbeat after which a member starts an election. The actual time is random, up to twice this.",
+    help="Milliseconds without a heartbeat after which a member starts an election. The actual time is random, up to 1.5 times this.",
 )
 @click.option(
     "--strict-reconfig-check/--no-strict-reconfig-check",

@@ -161,7 +161,14 @@ class MemberClientRequestHandler(StoreFrontend):
 
     def start_member(self, id_: int, submit: Callable[[Input], bool]) -> Member:
         config = self.config
-        raft = Config(id=id_, election_ticks=config.election_ticks, heartbeat_ticks=config.heartbeat_ticks)
+        # Separate processes don't tick together, so half the usual jitter prevents most split votes, and
+        # shortens a failover.
+        raft = Config(
+            id=id_,
+            election_ticks=config.election_ticks,
+            election_jitter=0.5,
+            heartbeat_ticks=config.heartbeat_ticks,
+        )
         handlers: dict[type, Callable[[Any], object]] = {
             QueuedReadIndexRequest: self._handle_read_index_request,
             QueuedConfChangeProposal: self._propose_conf_change,

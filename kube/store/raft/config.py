@@ -8,7 +8,9 @@ class Config(Struct, frozen=True, kw_only=True):
 
     id: int
     election_ticks: int = 10
-    """The election timeout. A follower without a leader campaigns after one to two timeouts."""
+    """The election timeout. A follower without a leader campaigns after this time and a random addition."""
+    election_jitter: float = 1.0
+    """The largest random addition to the election timeout, as a fraction of it."""
     heartbeat_ticks: int = 2
     pre_vote: bool = True
     check_quorum: bool = True

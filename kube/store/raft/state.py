@@ -202,7 +202,7 @@ class RaftState:
 
     def _reset_election_timeout(self) -> None:
         ticks = self.config.election_ticks
-        self.election_timeout = ticks + self.rng.randrange(ticks)
+        self.election_timeout = ticks + self.rng.randrange(round(ticks * self.config.election_jitter))
 
     # ---- the configuration
 

@@ -36,14 +36,15 @@ def test_members_start_as_followers_and_campaign_without_a_leader(network: Make)
     assert len(net.leaders()) == 1
 
 
-def test_election_timeouts_are_random_within_one_to_two_of_them(network: Make) -> None:
-    net = network(1, election_ticks=10)
+@pytest.mark.parametrize(("settings", "end"), [({}, 20), ({"election_jitter": 0.5}, 15)])
+def test_election_timeouts_are_random_within_their_jitter(network: Make, settings, end) -> None:
+    net = network(1, election_ticks=10, **settings)
     raft = net.nodes[1].raft
     seen = set()
     for _ in range(300):
         raft._reset_election_timeout()
         seen.add(raft.election_timeout)
-    assert seen == set(range(10, 20))
+    assert seen == set(range(10, end))
 
 
 def test_a_heartbeat_keeps_followers_quiet(network: Make) -> None:
