@@ -286,9 +286,9 @@ def _as_words(value: object) -> str:
 
 def _differences(before: Result, after: Result) -> dict[str, tuple[object, object]]:
     """Returns both values of each setting and fact of the machine in which the results differ."""
-    if have_alternated(before, after):  # the user chose the difference
-        return {}
     old, new = before.settings | before.machine, after.settings | after.machine
+    if have_alternated(before, after):  # the user chose the other differences
+        new = {"python": new.get("python")}
     return {
         key: (old[key], value)
         for key, value in new.items()

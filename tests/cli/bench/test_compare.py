@@ -290,6 +290,11 @@ def test_turns_report_the_facts_of_each_side_and_no_difference_that_the_user_cho
     assert (compared.notes, compared.facts, compared.distributions) == ([], {"Pods after": "none"}, {})
 
 
+def test_turns_report_different_versions_of_python():
+    before, after = (run(1, 1, 1, alternation="x", machine={"python": each}) for each in ("3.11.2", "3.15.1"))
+    assert compare.compare(before, after).notes == ["The results differ in python: 3.11.2 and 3.15.1."]
+
+
 def test_only_the_busiest_turn_keeps_its_warning():
     runs = [run(1, machine=each, notes=warning(each)) for each in ({"busy": 0.3}, {"busy": 0.5})]
     assert compare.merged(runs).notes == runs[1].notes
