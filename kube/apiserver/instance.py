@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from kube.api.discovery import DiscoveryDocuments
 from kube.api.releases.features import LATEST
 from kube.api.resources import POD_GROUPS
-from kube.api.resources.extension import METRICS, RESOURCE_LIST, RESOURCE_METRICS
+from kube.api.resources.extension import EXTERNAL_METRICS, METRICS, RESOURCE_LIST, RESOURCE_METRICS
 from kube.api.resources.table import make_served_resource_predicate as served_paths
 from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
@@ -103,7 +103,7 @@ from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.api.openapi import documents as openapi_documents
-    from kube.apiserver import audited_backend, resource_metrics, traces
+    from kube.apiserver import audited_backend, external_metrics, resource_metrics, traces
     from kube.apiserver.apiextensions import conversion_webhook, serving
     from kube.apiserver.audit import factory as audit
     from kube.apiserver.audit.events import Auditor
@@ -115,6 +115,7 @@ else:
     audited_backend = LazyModule("kube.apiserver.audited_backend")
     traces = LazyModule("kube.apiserver.traces")
     encryption_configuration = LazyModule("kube.apiserver.storage.encryption_configuration")
+    external_metrics = LazyModule("kube.apiserver.external_metrics")
     resource_metrics = LazyModule("kube.apiserver.resource_metrics")
     bench_routes = LazyModule("kube.apiserver.testbench.routes")
     openapi_documents = LazyModule("kube.api.openapi.documents")
@@ -258,9 +259,7 @@ class ApiServerInstance:
             chance=chance,
         )
         self._aggregator = self._create_aggregator(client, add)
-        metrics_rest = ExtensionServerRestHandler(self._aggregator.get_extension_server)
-        for resource in METRICS:
-            self.registry.install(ResourceHandlers(resource=resource, rest=metrics_rest))
+        self._install_metrics_apis()
         self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRestHandler(self.table)))
         self._follower = PolicyWatcher(self.access.policy, self.transport(loopback_user()), stored, clock)
         self._requests = RequestMetrics(metrics)
@@ -349,8 +348,20 @@ class ApiServerInstance:
             ),
             clock=self._clock,
             features=self.options.features,
-            substitutes=self._builtin_metrics_resources(),
         )
+
+    def _install_metrics_apis(self) -> None:
+        find_server = self._aggregator.get_extension_server
+        self._aggregator.add_substitutes(self._builtin_metrics_resources())
+        remote = ExtensionServerRestHandler(find_server)
+        for resource in METRICS:
+            self.registry.install(ResourceHandlers(resource=resource, rest=remote))
+        if functions := self.options.external_metrics:
+            api_services = CachedObjectReader(self.stores["apiregistration.k8s.io", "apiservices"])
+            rest = external_metrics.ExternalMetricsRest(functions, api_services, find_server)
+            # In-process autoscalers ask this one resource for every metric.
+            self.registry.install(ResourceHandlers(resource=EXTERNAL_METRICS, rest=rest))
+            self._aggregator.add_substitutes(rest.iter_resources())
 
     def _builtin_metrics_resources(self) -> Iterator[ResourceHandlers]:
         """Yields the built-in metrics.k8s.io resources, for clusters without a metrics-server."""

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from kube.apiserver.admission.plugins.simulated_tests import Unscripted
     from kube.apiserver.audit.options import AuditOptions
     from kube.apiserver.backend.verbs import VerbDispatcher
+    from kube.apiserver.external_metrics import MetricFunction
 
 
 class ServerOptions(Struct, frozen=True, kw_only=True):
@@ -75,6 +76,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """Static JSON documents by path, served to users who are authorized for that path."""
     encryption: bytes = b""
     """An EncryptionConfiguration, YAML or JSON."""
+    external_metrics: "Mapping[str, MetricFunction]" = field(default_factory=dict)
+    """The metrics of external.metrics.k8s.io while no adapter is installed."""
 
 
 def options_to_flags(options: ServerOptions) -> dict[str, str]:

@@ -113,10 +113,12 @@ class _ClusterIdleDetector:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _has_external_work(self) -> bool:
-        """Returns whether a thread or webhook call is still running. The clock must not jump meanwhile, or
-        the call would appear to take minutes.
+        """Returns whether a thread, webhook or metric function is still running. The clock must not jump
+        meanwhile, or the call would appear to take minutes.
         """
-        instance = self._loopback.instance
-        return has_pending_thread_calls(self._loop) or (
-            instance is not None and instance.outgoing.has_pending_requests
-        )
+        if has_pending_thread_calls(self._loop):
+            return True
+        if (instance := self._loopback.instance) is None:
+            return False
+        functions = instance.options.external_metrics.values()
+        return instance.outgoing.has_pending_requests or any(each.running_calls for each in functions)

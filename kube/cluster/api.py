@@ -48,11 +48,13 @@ from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
+    from kube.apiserver import external_metrics
     from kube.apiserver.coordination import stored_version
     from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.sdk.client import Client
 else:
+    external_metrics = LazyModule("kube.apiserver.external_metrics")
     stored_version = LazyModule("kube.apiserver.coordination.stored_version")
 
 
@@ -76,6 +78,10 @@ class ClusterApiServer:
         """
         self.shared_identity = ""
         """The identity of this control plane, once it has registered in a shared store."""
+        self.metric_functions = {
+            name: external_metrics.MetricFunction(name, function)
+            for name, function in config.external_metrics.items()
+        }
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -242,6 +248,7 @@ class ClusterApiServer:
             max_events=config.max_events,
             documents=documents,
             encryption=config.encryption,
+            external_metrics=self.metric_functions,
         )
 
     def _images_without_simulation_rule(self, pod: Pod) -> list[str]:

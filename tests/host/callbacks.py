@@ -11,7 +11,7 @@ from kube import actors
 from kube.api.types.core_v1 import ConfigMap, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.scheduler import Code, Status, VectorPlugin
-from tests.host.trial import RESULTS, build_pod
+from tests.host.trial import ERRORS, HANGS, RESULTS, build_pod
 
 
 class Row(NamedTuple):
@@ -222,10 +222,31 @@ def reloading_row(name, options):
     return Row(lambda _: asyncio.sleep(0), refused=RESULTS, settings=settings)
 
 
+def external_metrics(trials):
+    ways = (*RESULTS, *ERRORS, *HANGS)
+    return {"external_metrics": {way: lambda way=way: trials[way].coroutine() for way in ways}}
+
+
+async def create_autoscaler(trial):
+    labels = {"trial": trial.name}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "web"}]}}
+    target = {"apiVersion": "apps/v1", "kind": "Deployment"}
+    named = {"name": trial.name}
+    await trial.client.create(
+        {**target, "metadata": named, "spec": {"selector": {"matchLabels": labels}, "template": template}}
+    )
+    metric = {"type": "External", "external": {"metric": named, "target": {"type": "Value", "value": "1"}}}
+    spec = {"scaleTargetRef": target | named, "maxReplicas": 2, "metrics": [metric]}
+    await trial.client.create(
+        {"apiVersion": "autoscaling/v2", "kind": "HorizontalPodAutoscaler", "metadata": named, "spec": spec}
+    )
+
+
 ROWS = {
     "Store.watch(sink)": Row(watch_store),
     "ImageRule(run)": Row(create_pod, True, ("true", "too-large"), programs),
     "ClusterConfig(scheduler_plugins)": Row(create_plugin, refused=RESULTS),
+    "ClusterConfig(external_metrics)": Row(create_autoscaler, True, RESULTS, external_metrics),
     "plugin.events_to_register": Row(register_events, refused=RESULTS),
     **{
         f"plugin.{each}": plugin_row(each)

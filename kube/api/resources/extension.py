@@ -78,6 +78,11 @@ class MetricValues(Resource, frozen=True, kw_only=True):
 
     place: str = ""
 
+    @property
+    def discovery_verbs(self) -> tuple[str, ...]:
+        """Adapters don't announce ``list`` either, so tools that list every resource skip metrics."""
+        return ("get",)
+
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # this URL does not contain the object's name
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
@@ -114,4 +119,4 @@ EXTERNAL_METRICS: Final = _make_metrics_resource(
 )
 
 METRICS: Final = (*CUSTOM_METRICS, EXTERNAL_METRICS)
-"""The custom and external metrics resources, which only extension servers provide."""
+"""The custom and external metrics resources."""

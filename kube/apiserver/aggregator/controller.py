@@ -66,13 +66,11 @@ class Aggregator:
         lookups: tuple[ObjectLookup, ObjectLookup],
         clock: Clock,
         features: EnabledFeatureGates = LATEST,
-        substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
         """Takes these dependencies:
         - `add` stores a valid APIService.
         - `lookups` finds Services and EndpointSlices.
         - `outgoing` and `identity` return the HTTP client and client certificate for extension servers.
-        - `substitutes` are built-in extension APIs, served until a real server registers their group.
         """
         self._services = services
         self._unwatched = [services, definitions]
@@ -91,9 +89,12 @@ class Aggregator:
         self._tasks = TaskOwner("aggregator")
         self._log = get_logger(__name__)
         self._substitutes: dict[GroupVersion, list[ResourceHandlers]] = {}
+        self._substituted: set[GroupVersion] = set()
+
+    def add_substitutes(self, substitutes: Iterable[ResourceHandlers]) -> None:
+        """Serves a built-in extension API until a real server registers its group. Call it before `start`."""
         for each in substitutes:
             self._substitutes.setdefault(each.resource.group_version, []).append(each)
-        self._substituted: set[GroupVersion] = set()
         self._serve_builtin_fallback_apis(())
 
     async def start(self) -> None:
