@@ -300,8 +300,13 @@ class StoreFrontend(MemberObserver, ABC):
         """Proposes a request of ``size`` bytes and returns its result once it has been applied."""
         if size > self.config.max_request_bytes:
             raise RequestTooLargeError(size, self.config.max_request_bytes)
-        if self.directory is not None and not only_removes_data(request):
-            self._require_disk_space(self.directory, size)
+        directory = self.directory
+        if (
+            directory is not None
+            and self._lacks_disk_space(directory, size)
+            and not only_removes_data(request)
+        ):
+            raise DiskFullError(directory.path)
         measured = self.measured
         if measured is not None and measured.machine.kv.size + size + PUT_GROWTH >= self._quota:
             await self._check_storage_quota(measured, request)
@@ -342,17 +347,16 @@ class StoreFrontend(MemberObserver, ABC):
             if not proposal.future.done():
                 self._submit(proposal)
 
-    def _require_disk_space(self, directory: "StoreDirectory", size: int) -> None:
-        """Raises DiskFullError if too few members have disk space to commit a request of ``size`` bytes."""
+    def _lacks_disk_space(self, directory: "StoreDirectory", size: int) -> bool:
+        """Returns whether too few members have disk space to commit a request of ``size`` bytes."""
         voters = self.voters
         full = 0
         for id_, storage in directory.storages.items():
             if storage.is_disk_full and id_ in voters:
                 full += 1
-        if full > (len(voters) - 1) // 2 or directory.would_leave_followers_no_space(
-            self._bytes_in_flight + size
-        ):
-            raise DiskFullError(directory.path)
+        if full > (len(voters) - 1) // 2:
+            return True
+        return directory.would_leave_followers_no_space(self._bytes_in_flight + size)
 
     async def _check_storage_quota(self, member: Member, request: Request | ConfChange) -> None:
         """Raises NoSpaceError if the request would exceed the quota. Also activates the NOSPACE alarm, which
