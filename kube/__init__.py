@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from kube.cri.programs.rules import ImageRule
     from kube.dashboard.server import Dashboard
     from kube.etcd.client.config import Etcd3Config
+    from kube.health.ledger import Health, HealthCheck
     from kube.kubelet.config import KubeletConfig
     from kube.scenarios.run import simulate
     from kube.sdk.client import Client
@@ -84,6 +85,8 @@ else:
         "EmbeddedStore": "kube.actors.embedded_store",
         "Etcd3Config": "kube.etcd.client.config",
         "ForbiddenError": "kube.apimachinery.errors",
+        "Health": "kube.health.ledger",
+        "HealthCheck": "kube.health.ledger",
         "ImageRule": "kube.cri.programs.rules",
         "Informer": "kube.client.cache.informer",
         "InvalidError": "kube.apimachinery.errors",
@@ -142,6 +145,8 @@ __all__ = [
     "EmbeddedStore",
     "Etcd3Config",
     "ForbiddenError",
+    "Health",
+    "HealthCheck",
     "ImageRule",
     "Informer",
     "InvalidError",

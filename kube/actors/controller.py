@@ -5,6 +5,7 @@ by one worker at a time.
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
@@ -28,6 +29,8 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.timers import Timer
 from kube.base.logging import USER, get_logger
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
+from kube.health.ledger import BACKLOG_SECONDS, GRACE_SECONDS, HUNG_SECONDS, Entry, shorten
+from kube.health.locations import describe_error, describe_wait
 
 
 class Synced(Struct, frozen=True):
@@ -153,6 +156,10 @@ class ControllerActor(Actor[Message]):
         self._unsynced: dict[str, None] = {}
         self._log_muted_until: dict[str, float] = {}
         """For each failing key, the time until which its failures are not logged."""
+        self._failures: dict[str, tuple[float, str]] = {}
+        """For each failing key, the time of its first failure, and its last error."""
+        self.retries = 0
+        self.last_error = ""
 
     def on_start(self) -> None:
         self._queue: WorkQueue[str] = WorkQueue(
@@ -161,6 +168,7 @@ class ControllerActor(Actor[Message]):
             rate_limiter=None if self._rate_limiter is None else self._rate_limiter(),
             metrics=self.context.metrics,
         )
+        self._started_at = self.context.clock.monotonic()
         self.context.track_work_queue(partial(len, self._queue))
         tracer = self.context.system.causes.tracer
         if tracer is not None:
@@ -242,13 +250,15 @@ class ControllerActor(Actor[Message]):
     def _on_reconcile_succeeded(self, key: str, result: Result) -> None:
         if not result.deferred:
             self._queue.forget(key)
-            self._log_muted_until.pop(key, None)
+            if self._log_muted_until.pop(key, None) is not None:
+                del self._failures[key]
         if result.requeue_after is not None:
             self._queue.add_after(key, min(result.requeue_after, MAX_DELAY_SECONDS))
             self._save_trace_parent_for_retry(key)
             self._arm_timer_for_delayed_keys()
 
     def _handle_failure(self, key: str, error: BaseException) -> None:
+        self.retries += 1
         self._log_failure(key, error, self._queue.add_rate_limited(key))
         self._save_trace_parent_for_retry(key)
         self._arm_timer_for_delayed_keys()
@@ -263,12 +273,47 @@ class ControllerActor(Actor[Message]):
             self.context.log.debug("reconcile will be retried", key=key, error=str(error))
             return
         self._log_muted_until[key] = now + max(seconds, LOG_INTERVAL_SECONDS)
+        self.last_error = shorten(f"{key}: {describe_error(error)}", 500)
+        self._failures[key] = self._failures.get(key, (now,))[0], self.last_error
         log = self.context.log if self._is_built_in else get_logger(USER).bind(controller=self._name)
         line = log.bind(key=key, retries=self._queue.num_requeues(key) - 1)
         if isinstance(error, (ApiError, OSError, NotYetError, InvalidObjectError, SelectorError)):
             line.warning("reconcile failed", error="; ".join((str(error), *getattr(error, "__notes__", ()))))
         else:
             line.error("reconcile failed", exc_info=error)
+
+    @property
+    def name(self) -> str:
+        return self._name
+
+    @property
+    def is_failing(self) -> bool:
+        return any(
+            self.context.clock.monotonic() - since >= GRACE_SECONDS for since, _ in self._failures.values()
+        )
+
+    def judge_queue(self, entry: Entry) -> None:
+        counts = f"{len(self._queue):,} queued, {self.retries:,} retries"
+        if self._unsynced:
+            seconds = self.context.clock.monotonic() - self._started_at
+            entry.record_trouble(f"it has not listed {', '.join(self._unsynced)} yet", seconds, HUNG_SECONDS)
+        for key, (since, error) in islice(self._failures.items(), 1):
+            # A single failure may wait long for its retry, if many keys share the rate limit.
+            limit = GRACE_SECONDS if self._queue.num_requeues(key) > 1 else BACKLOG_SECONDS
+            detail = f"it fails for {error} ({len(self._failures):,} failing, {counts})"
+            entry.record_trouble(detail, self.context.clock.monotonic() - since, limit)
+        if (waited := self._queue.measure_wait()) >= BACKLOG_SECONDS:
+            entry.record("unhealthy", f"its next object has waited {waited:.0f} s for a worker ({counts})")
+        entry.record(
+            "healthy", f"{counts}; its last error was for {self.last_error}" if self.last_error else counts
+        )
+
+    def judge_workers(self, entry: Entry) -> None:
+        key, seconds = self._queue.find_longest_running() or ("", 0.0)
+        if seconds >= BACKLOG_SECONDS:
+            workers = self.context.tasks.running()
+            detail = describe_wait(f"the call for {key}", workers[0] if len(workers) == 1 else None, seconds)
+            entry.record_trouble(detail, seconds, HUNG_SECONDS)
 
     def _save_trace_parent_for_retry(self, key: str) -> None:
         """Saves what triggered this reconcile, so that the retry is traced to the same trigger. A newer

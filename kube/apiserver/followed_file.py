@@ -10,6 +10,7 @@ from kube.base.callbacks import call_host_function
 from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
 from kube.base.metrics import Metrics
+from kube.health.evidence import LastCall
 
 T = TypeVar("T")
 
@@ -48,6 +49,8 @@ async def reload_on_change(
     """
     log, known, reloads = get_logger(USER), "", ReloadMetrics(metrics, name, clock)
     pending: T | None = None
+    last_call = LastCall(f"reloading of the {name} configuration", clock)
+    is_rejected = False
     while True:
         await clock.sleep(_POLL_SECONDS if pending is None else _RETRY_SECONDS)
         problem, found, pending = "", pending, None
@@ -56,12 +59,17 @@ async def reload_on_change(
                 await use(found)
                 log.info("configuration has changed", configuration=name)
                 reloads.record_reload(failed=False)
+                is_rejected = False
         except ConfigurationError as error:
             problem = str(error)
+            is_rejected = True
         except OSError as error:
             problem, pending = str(error), found
         except Exception as error:  # noqa: BLE001  # a program may pass its own function
             problem = repr(error)
+        # A file that was rejected is not read again until it changes.
+        if problem or found is not None or not is_rejected:
+            last_call.error = problem
         if problem and problem != known:
             log.error("failed to reload configuration", configuration=name, error=problem)
             reloads.record_reload(failed=True)

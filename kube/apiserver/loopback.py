@@ -1,5 +1,6 @@
 """Connects in-process components to the process's API server."""
 
+import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
@@ -72,6 +73,17 @@ class LoopbackBackend:
         """The port of the first API server instance. Restarted instances reuse it."""
         self.entrance: NetworkListener | None = None
         self.webhook_handlers: Handlers = {}
+        self.loop: asyncio.AbstractEventLoop | None = None
+        """The only event loop that may use this API, or None for any."""
+
+    def require_own_loop(self) -> None:
+        """Raises RuntimeError on another event loop, where a call would hang or corrupt the cluster's state."""
+        if self.loop is not None and self.loop is not asyncio.get_running_loop():
+            raise RuntimeError(
+                "the cluster was started on another event loop, and can be used only there. With pytest-asyncio, "
+                'give the fixture and its tests the same loop_scope, such as "session". From another thread, use '
+                "asyncio.run_coroutine_threadsafe, or kube.testing.KubeServer"
+            )
 
     def attach_instance(self, instance: ApiServerInstance) -> None:
         self.instance = instance
@@ -124,6 +136,7 @@ class LoopbackBackend:
         return await self._require_backend().connect(request, user, path)
 
     def _require_instance(self) -> ApiServerInstance:
+        self.require_own_loop()
         if self.instance is None:
             raise service_unavailable("the API server is not running")
         return self.instance

@@ -226,7 +226,8 @@ class ConnectionAcceptor:
                 listener.accepted.pop(connected, None)
                 connected.close()
                 self._log_throttled_warning(
-                    "too many open files: rejecting connections until some are closed"
+                    "too many open files: rejecting connections until some are closed",
+                    remedy=f"raise the limit of {descriptors.get_open_file_limit()} with ulimit -n",
                 )
             else:
                 self._connecting.start(

@@ -213,7 +213,18 @@ class StallTolerantClock:
     A stall is detected when a periodic timer fires late. `stop` cancels that timer and freezes the clock.
     """
 
-    __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
+    __slots__ = (
+        "_anchor",
+        "_clock",
+        "_counted",
+        "_counting",
+        "_limit",
+        "_lost",
+        "_read",
+        "_timer",
+        "now",
+        "on_stall",
+    )
 
     def __init__(self, clock: Clock, *, limit: float = 1.0) -> None:
         if limit <= 0:
@@ -226,6 +237,8 @@ class StallTolerantClock:
         self._counted = 0.0
         self._anchor = clock.monotonic()
         self._lost = 0.0
+        self.on_stall: Callable[[], None] | None = None
+        """Called when the periodic timer is noticeably late."""
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
@@ -281,8 +294,11 @@ class StallTolerantClock:
                 return
 
     def _on_tick(self) -> None:
+        previous = self._anchor
         self._add_elapsed_time_without_stalls()
         self._timer = asyncio.get_running_loop().call_later(self._limit / 2, self._on_tick)
+        if self.on_stall is not None and self._anchor - previous > 0.8 * self._limit:
+            self.on_stall()
 
     def _add_elapsed_time_without_stalls(self) -> None:
         reading = self._read()

@@ -29,6 +29,14 @@ class ListenError(PicklableError):
         self.port = port
 
 
+def format_failure(error: BaseException) -> str:
+    try:
+        text = str(error)
+    except Exception:  # noqa: BLE001  # a user's broken __str__ must not hide the failure
+        text = ""
+    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+
+
 def require_address(name: str, given: object) -> None:
     """Accepts None or ``(host, port)``. Raises ValueError for an invalid port, otherwise TypeError."""
     match given:

@@ -10,10 +10,10 @@ import logging
 import sys
 import traceback
 from collections.abc import Mapping, MutableMapping
-from typing import IO, Any, Final
+from typing import IO, Any, Final, Protocol
 
 from kube.base.cause import CURRENT
-from kube.base.errors import HostFunctionError
+from kube.base.errors import HostFunctionError, format_failure
 
 ROOT: Final = "kube"
 
@@ -21,16 +21,73 @@ USER: Final = f"{ROOT}.user"
 """The name of the logger for failures in user code, such as custom controllers."""
 
 _PACKAGE: Final = __file__[: -len("base/logging.py")]
+_ROUTINE_EVENTS: Final = (
+    "informer fell behind",
+    "kubelet fell behind",
+    "nftables rejected an update",
+    "discarded an incomplete record",
+    "watch cache can read the stored objects again",
+    "node deleted",
+)
+"""The beginnings of the warnings that need nothing from the user. All others are assumed to."""
+_REPEAT_SECONDS: Final = 600.0
+"""A warning that returns after this long is a new incident."""
+_MAX_REMEMBERED: Final = 1000
+
+
+class WarningListener(Protocol):
+    """A running cluster's record of warnings and errors. It gets them at every log level."""
+
+    is_real_time: bool
+
+    def record_warning(self, event: str, fields: Mapping[str, Any]) -> None: ...
+
+
+WARNING_LISTENERS: Final[list[WarningListener]] = []
+
+
+def notify_warning_listeners(event: str, fields: Mapping[str, Any]) -> None:
+    if not event.startswith(_ROUTINE_EVENTS):
+        for listener in tuple(WARNING_LISTENERS):
+            listener.record_warning(event, fields)
 
 
 class _LastResortLogHandler(logging.Handler):
-    """Prints log records from user code, such as custom controllers, if logging is not configured."""
+    """If logging is not configured, prints each warning that needs the user once."""
+
+    def __init__(self, level: int) -> None:
+        super().__init__(level)
+        self._last_seen: dict[int, float] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
         is_unheard = all(isinstance(each, _LastResortLogHandler | logging.NullHandler) for each in handlers)
-        if logging.lastResort and is_unheard and _is_from_user_code(record):
+        if logging.lastResort and is_unheard and self._should_print(record):
             logging.lastResort.handle(record)
+
+    def _should_print(self, record: logging.LogRecord) -> bool:
+        if not record.pathname.startswith(_PACKAGE):
+            return True
+        event, fields = str(getattr(record, "event", record.msg)), getattr(record, "fields", {})
+        if _is_from_user_code(record):
+            subject = [str(value) for key, value in fields.items() if key not in ("cause", "retries")]
+            error = record.exc_info[1] if record.exc_info else None
+            return self._is_new(hash((event, *subject, error and format_failure(error))), record.created)
+        # On virtual time, failures are planned. A command that is only a client reports its errors itself.
+        is_embedded = record.name.startswith((f"{ROOT}.cluster.", f"{ROOT}.store.")) and not WARNING_LISTENERS
+        if event.startswith(_ROUTINE_EVENTS) or not (
+            is_embedded or any(each.is_real_time for each in WARNING_LISTENERS)
+        ):
+            return False
+        # One cause can fail thousands of pods or nodes, so only the controller tells these warnings apart.
+        return self._is_new(hash((event, "key" in fields and fields.get("actor"))), record.created)
+
+    def _is_new(self, key: int, now: float) -> bool:
+        before = self._last_seen.pop(key, None)
+        self._last_seen[key] = now
+        if len(self._last_seen) > _MAX_REMEMBERED:
+            del self._last_seen[next(iter(self._last_seen))]
+        return before is None or now - before >= _REPEAT_SECONDS
 
 
 def _is_from_user_code(record: logging.LogRecord) -> bool:
@@ -78,21 +135,29 @@ class Logger:
 
     def warning(self, event: str, **fields: Any) -> None:
         """Logs a message with key-value fields at the level WARNING."""
+        self._notify_listeners(event, fields)
         if self._logger.isEnabledFor(logging.WARNING):
             self._write("warning", event, fields)
 
     def error(self, event: str, **fields: Any) -> None:
         """Logs an error. As in the other methods, `exc_info=exception` adds a traceback."""
+        self._notify_listeners(event, fields)
         if self._logger.isEnabledFor(logging.ERROR):
             self._write("error", event, fields)
 
     def exception(self, event: str, **fields: Any) -> None:
         """Log an error with the traceback of the exception that is being handled."""
+        self._notify_listeners(event, {"exc_info": True, **fields})
         if self._logger.isEnabledFor(logging.ERROR):
             self._write("error", event, {"exc_info": True, **fields})
 
     def is_enabled_for(self, level: int) -> bool:
         return self._logger.isEnabledFor(level)
+
+    def _notify_listeners(self, event: str, fields: Mapping[str, Any]) -> None:
+        """What a user's actor logs through its context is the application's own business."""
+        if WARNING_LISTENERS and sys._getframe(2).f_code.co_filename.startswith(_PACKAGE):  # noqa: SLF001  # documented
+            notify_warning_listeners(event, {**self._context, **fields})
 
     def _write(self, method: str, event: str, fields: dict[str, Any]) -> None:
         if self._structured is None:

@@ -169,6 +169,14 @@ class WorkQueue(Generic[K]):
     def num_requeues(self, item: K) -> int:
         return self._limiter.num_requeues(item)
 
+    def measure_wait(self) -> float:
+        """Returns the seconds for which the next item has been ready."""
+        return self._now() - self._dirty[self._queue[0]] if self._queue else 0.0
+
+    def find_longest_running(self) -> tuple[K, float] | None:
+        """Returns the item that has been in processing for longest, and those seconds."""
+        return next(((item, self._now() - since) for item, since in self._processing.items()), None)
+
     # Processing items
 
     def get(self) -> K | None:

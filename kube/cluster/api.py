@@ -57,6 +57,8 @@ else:
     external_metrics = LazyModule("kube.apiserver.external_metrics")
     stored_version = LazyModule("kube.apiserver.coordination.stored_version")
 
+_CreateReporter = Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]]
+
 
 class ClusterApiServer:
     """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and ``stored_keys``."""
@@ -95,6 +97,7 @@ class ClusterApiServer:
         rng: SeededRandom,
         clock: Clock,
         *,
+        create_reporter: _CreateReporter,
         session: KeepAliveLeaseSession | None,
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
@@ -104,7 +107,7 @@ class ClusterApiServer:
         ``documents`` maps URL paths to static JSON documents to serve.
         """
         self.features = await self._resolve_feature_gates(store)
-        config, options = self._config, self._build_server_options(system, store, documents)
+        config, options = self._config, self._build_server_options(system, store, documents, create_reporter)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
@@ -216,7 +219,11 @@ class ClusterApiServer:
         )
 
     def _build_server_options(
-        self, system: ActorSystem, store: Store, documents: Mapping[str, bytes]
+        self,
+        system: ActorSystem,
+        store: Store,
+        documents: Mapping[str, bytes],
+        create_reporter: _CreateReporter,
     ) -> ServerOptions:
         # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
         # the parsed values.
@@ -233,7 +240,7 @@ class ClusterApiServer:
             audit=config.audit,
             controllers=frozenset(self._controllers) if config.controllers else None,
             components=build_component_checks(system, store),
-            create_reporter=partial(_create_reporter, system, store),
+            create_reporter=create_reporter,
             features=self.features,
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
@@ -316,11 +323,3 @@ class ClusterApiServer:
             client_certificate=pair.certificate,
             client_key=pair.key,
         )
-
-
-def _create_reporter(
-    system: ActorSystem, store: Store, backend: VerbDispatcher
-) -> Callable[[], Awaitable[bytes]]:
-    from kube.dashboard.control_plane.report import ControlPlaneReporter  # noqa: PLC0415  # lazy import: few clusters are asked for it
-
-    return ControlPlaneReporter(system, store, backend).render

@@ -14,7 +14,8 @@ _MAX_WAIT_SECONDS: Final = 60.0
 
 
 class ClusterChanges:
-    def __init__(self) -> None:
+    def __init__(self, require_own_loop: Callable[[], None]) -> None:
+        self._require_own_loop = require_own_loop
         self._tasks = TaskOwner("changes", on_error=lambda *_: None)
         self._running: dict[asyncio.Task[None], str] = {}
         self._abandoned: dict[asyncio.Task[None], str] = {}
@@ -30,6 +31,7 @@ class ClusterChanges:
 
         ``on_start`` gets the subject one loop iteration before ``change`` runs.
         """
+        self._require_own_loop()
         if subject in self._running.values():
             await asyncio.sleep(0)  # a caller that was just cancelled abandons its change when it next runs
         for earlier in [task for task, other in self._abandoned.items() if other == subject]:

@@ -24,11 +24,11 @@ def build_component_checks(system: ActorSystem, store: Store) -> Checks:
     }
     if isinstance(store, LocalStore):
         for index, replica in enumerate(store.front.all_replicas()):
-            checks[f"etcd-{index}"] = partial(_check_member, store.front, replica)
+            checks[f"etcd-{index}"] = partial(check_member, store.front, replica)
     elif hasattr(store, "check_endpoint"):  # the client of etcd is wrapped, and its class is slow to import
         etcd = cast("Etcd3Store", store)
         for index in range(len(etcd.config.endpoints)):
-            checks[f"etcd-{index}"] = partial(_check_endpoint, etcd, index)
+            checks[f"etcd-{index}"] = partial(check_endpoint, etcd, index)
     return checks
 
 
@@ -41,7 +41,7 @@ def _check_actor(system: ActorSystem, name: str) -> str:
     return "" if cell.state is ActorState.RUNNING else f"the component is {cell.state.value}"
 
 
-def _check_member(front: StoreFrontend, replica: MemberWithStorage) -> str:
+def check_member(front: StoreFrontend, replica: MemberWithStorage) -> str:
     if replica.member is None:
         return f"member {replica.id} is stopped"
     if not front.leader:
@@ -49,7 +49,7 @@ def _check_member(front: StoreFrontend, replica: MemberWithStorage) -> str:
     return ", ".join(f"alarm {alarm.type.name}" for alarm in replica.member.machine.alarms)
 
 
-async def _check_endpoint(etcd: "Etcd3Store", index: int) -> str:
+async def check_endpoint(etcd: "Etcd3Store", index: int) -> str:
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):
             return await etcd.check_endpoint(index)

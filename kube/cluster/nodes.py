@@ -363,6 +363,12 @@ class ClusterNodes:
         found = self._nodes.get(name) or self._killed.get(name)
         return self._kwok_servers.get(name) if found is None else found.kubelet_endpoint
 
+    def describe_failures(self) -> dict[str, str]:
+        """Returns the injected failures by node. The API shows them only much later, if at all."""
+        active = [] if self._failures is None else self._failures.list_failures()
+        found = {name: f"it has an injected failure of the kind {kind}" for name, kind in active}
+        return found | {name: "it is powered off" for name in self._killed if name not in self._nodes}
+
     def get_failure_injector(self) -> "NodeFailureInjector":
         if self._failures is None:
             from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # lazy import: few nodes fail

@@ -8,10 +8,8 @@ from pathlib import Path
 from typing import Protocol
 
 from kube.apiserver.http.tls import CHECK_SECONDS
-from kube.base.concurrency.blocked_loop import BlockedLoopReporter
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
-from kube.base.terminal import BackgroundStderr
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.config import RUNTIMES, ClusterConfig
@@ -79,12 +77,11 @@ async def renew_kubeconfig(
 
 
 @asynccontextmanager
-async def make_visible(cluster: _Cluster, name: str, terminal: BackgroundStderr | None) -> AsyncIterator[str]:
+async def make_visible(cluster: _Cluster, name: str) -> AsyncIterator[str]:
     """Implements ``Cluster(name=...)``, and yields the dashboard's link. Raises ListenError."""
     from kube.dashboard.server import Dashboard  # noqa: PLC0415  # lazy import: kube up seldom needs it
 
     async with AsyncExitStack() as parts:
-        parts.callback(BlockedLoopReporter(terminal).close)
         page = Dashboard(cluster)
         parts.push_async_callback(page.stop)
         await page.start()

@@ -9,6 +9,8 @@ if TYPE_CHECKING:
     from kube.apiserver.loopback import LoopbackBackend
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.client.typed import TypedClient
+    from kube.health.evidence import Evidence
+    from kube.health.ledger import Health
     from kube.kubelet.config import KubeletConfig
     from kube.scheduler.config.load import SchedulerConfiguration
 
@@ -30,3 +32,14 @@ class RunningCluster(Protocol):
 
     def node_parts(self, config: "KubeletConfig") -> "SimulatedNodes": ...
     def kubeconfig(self, name: str = ...) -> "Kubeconfig": ...
+    async def health(self) -> "Health": ...
+
+
+class Monitor(Protocol):
+    """A cluster's ``HealthMonitor``."""
+
+    evidence: "Evidence"
+
+    async def check(self) -> "Health": ...
+    def get_store_delay(self) -> float: ...
+    def measure_loop_delay(self, seconds: float) -> float: ...

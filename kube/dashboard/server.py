@@ -35,6 +35,7 @@ from kube.apiserver.server import Server
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.dashboard import applications, objects
+from kube.dashboard.control_plane.health import abridge_health
 from kube.dashboard.interface import RunningCluster
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding
@@ -88,6 +89,7 @@ class Dashboard:
         }
         self._files["/"] = self._files["/index.html"]
         self._routes = {
+            "/health": self._handle_health,
             "/why": self._handle_pod_diagnosis,
             "/kinds": self._handle_list_kinds,
             "/object": self._handle_describe_object,
@@ -145,6 +147,9 @@ class Dashboard:
         if self._cluster.loopback.instance is None:
             raise service_unavailable("the API server is not running")
         return await self._cluster.loopback.instance.handler(request)
+
+    async def _handle_health(self, _: Query) -> object:
+        return abridge_health(await self._cluster.health())
 
     async def _handle_list_kinds(self, query: Query) -> object:
         return await objects.list_kinds(self._cluster.reader, first_query_value(query, "namespace"))

@@ -31,6 +31,8 @@ class Call:
     task: asyncio.Task[Result] = field(init=False)
     state: State = "running"
     obj: Any = None
+    started_at: float = 0.0
+    """On the event loop's clock."""
     changes: set[str] = field(default_factory=set)
     """The resourceVersions of the changes during the call. "" stands for any other reason to reconcile again."""
 

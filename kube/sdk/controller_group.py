@@ -5,8 +5,9 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
+from kube.actors.controller import ControllerActor
 from kube.actors.controller_manager import ControllerManager
 from kube.actors.elected import (
     FLUSH_TIMEOUT_SECONDS,
@@ -14,6 +15,8 @@ from kube.actors.elected import (
     LeaderElectionSettings,
     new_leader_election_identity,
 )
+from kube.actors.runtime.cell import ActorCell
+from kube.actors.runtime.supervision import ActorState
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
@@ -25,6 +28,9 @@ from kube.client.interface import Transport
 from kube.client.leaderelection.elector import LeaderGatedTransport
 from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import Environment
+from kube.health.evidence import record_end, register_part, unregister_part
+from kube.health.ledger import Ledger
+from kube.health.locations import describe_error
 from kube.sdk.client import Client
 from kube.sdk.probes import serve_probes
 from kube.sdk.reconciler import ControllerPlan, FunctionReconciler
@@ -80,6 +86,35 @@ class ControllerGroup:
         else:
             await self.system.start(lambda: self._create_manager(self._reported), name="manager")
         self._has_started = True
+        register_part(self, self._client.clock)
+        parts.callback(self._record_end)
+
+    def _record_end(self) -> None:
+        unregister_part(self)
+        for plan in self._plans:
+            record_end(f"controller {plan.name}", self.system.failure, self._client.clock)
+
+    def list_controller_cells(self) -> dict[str, ActorCell]:
+        """Returns the running controllers' actors by name."""
+        cells = (each for each in self.system.walk_cells() if each.state is ActorState.RUNNING)
+        return {each.actor.name: each for each in cells if isinstance(each.actor, ControllerActor)}
+
+    def check_health(self, ledger: Ledger) -> None:
+        cells = self.list_controller_cells()
+        reconcilers = {each.name: each for each in self._reconcilers}
+        for plan in self._plans:
+            entry = ledger.open_entry("your code", f"controller {plan.name}")
+            if self.system.failure is not None:
+                entry.record("unhealthy", f"it has stopped: {describe_error(self.system.failure)}")
+            elif self._manager is None:
+                entry.record("not checked", "it waits for its Lease")
+            elif plan.name in cells and plan.name in reconcilers:
+                if (error := self._manager.informers.error) is not None:
+                    entry.record("unhealthy", f"it can't list or watch: {error}")
+                cast("ControllerActor", cells[plan.name].actor).judge_queue(entry)
+                reconcilers[plan.name].judge_calls(entry)
+            else:
+                entry.record("not checked", "it is starting")
 
     async def _join_election(self, parts: AsyncExitStack, lease: str) -> None:
         identity = new_leader_election_identity(SeededRandom.system())

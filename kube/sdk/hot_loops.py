@@ -36,6 +36,8 @@ class HotLoopDetector:
         self._calls: dict[str, int] = {}
         self._streaks: dict[str, _Streak] = {}
         self._reported_kinds: set[str] = set()
+        self.last_loop = ""
+        """Describes the loop that was last detected, until the owner clears it."""
 
     def record_change(self, keys: Iterable[str], old: Any, new: Any) -> Iterable[str]:
         """Returns the keys."""
@@ -90,7 +92,13 @@ class HotLoopDetector:
         streak.changes.clear()
         for uid, obj in changed.items():
             streak.calls[uid] += 1
-            if streak.calls[uid] == _CALLS and obj.kind not in self._reported_kinds:
+            if streak.calls[uid] < _CALLS:
+                continue
+            fields = ", ".join(path for path, _ in streak.fields[uid].most_common(3))
+            self.last_loop = (
+                f"each call for {key} changes {fields} of the {obj.kind} {meta_namespace_key(obj)}"
+            )
+            if obj.kind not in self._reported_kinds:
                 self._reported_kinds.add(obj.kind)
                 get_logger(USER).warning(
                     "the function keeps triggering itself, because each call writes a new value or object: "
@@ -98,7 +106,7 @@ class HotLoopDetector:
                     controller=self._controller,
                     key=key,
                     object=f"{obj.kind} {meta_namespace_key(obj)}",
-                    fields=", ".join(path for path, _ in streak.fields[uid].most_common(3)),
+                    fields=fields,
                 )
         return True
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
+from itertools import islice
 from math import inf
 from typing import Any, Final, cast
 
@@ -25,6 +26,8 @@ from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Entry
+from kube.health.locations import describe_wait
 from kube.sdk.cached_reads import Cache, CacheTransport
 from kube.sdk.call import Call
 from kube.sdk.client import Client
@@ -92,6 +95,8 @@ class FunctionReconciler:
         self._calls: dict[str, Call] = {}
         self._ignored_versions: dict[str, set[str]] = {}
         self._loops = HotLoopDetector(plan.name)
+        self._hot_loop = "", -inf
+        """The last loop that was detected, and when."""
         self._has_started = False
         caches = self._create_caches(cast("InformerFactory", environment.listers))
         self._transport = CacheTransport(client.transport, caches, reads_caches=False)
@@ -150,6 +155,17 @@ class FunctionReconciler:
             raise ValueError(f"a {plan.resource.kind} has no namespace: pass only its name")
         self._loop.call_soon_threadsafe(self._enqueue_after, f"{namespace}/{name}".lstrip("/"), 0)
 
+    def judge_calls(self, entry: Entry) -> None:
+        now = self._loop.time()
+        loop, seen_at = self._hot_loop
+        if now - seen_at < HUNG_SECONDS:
+            entry.record("unhealthy", f"it keeps triggering itself: {loop}")
+        for key, call in islice(self._calls.items(), 1):
+            if (seconds := now - call.started_at) >= GRACE_SECONDS and not call.task.done():
+                # If other objects already wait too long, this call is the likely cause.
+                limit = 0.0 if entry.status == "unhealthy" else self.plan.timeout or HUNG_SECONDS
+                entry.record_trouble(describe_wait(f"the call for {key}", call.task, seconds), seconds, limit)
+
     def mark_calls_cancelled(self) -> None:
         """The owner of the tasks calls this before it cancels them."""
         for call in self._calls.values():
@@ -172,7 +188,10 @@ class FunctionReconciler:
     def _start_call(self, key: str) -> Call:
         self._ignored_versions.pop(key, None)
         self._loops.start_call(key)
-        call = self._calls[key] = Call(CallHistory(self._transport))
+        if self._loops.last_loop:
+            self._hot_loop = self._loops.last_loop, self._loop.time()
+            self._loops.last_loop = ""
+        call = self._calls[key] = Call(CallHistory(self._transport), started_at=self._loop.time())
         measured = self._metrics.measure(partial(self._reconcile_object, key, call))
         call.task = self._tasks.start(measured, name=f"{self.name} {key}")
         return call

@@ -29,6 +29,9 @@ class NodeFailureInjector:
     async def aclose(self) -> None:
         await self._tasks.aclose()
 
+    def list_failures(self) -> list[tuple[str, FailureKind]]:
+        return [(node.config.node_name, kind) for (node, kind), count in self._active.items() if count > 0]
+
     # Manually injected failures
 
     async def begin_failure(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:

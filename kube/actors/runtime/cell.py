@@ -12,7 +12,7 @@ from typing import Any, Protocol, TypeVar
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior, check_actor_settings
 from kube.actors.runtime.deadlocks import waiting_for
-from kube.actors.runtime.errors import ActorStoppedError, NameTakenError, UnrecoverableError, format_failure
+from kube.actors.runtime.errors import ActorStoppedError, NameTakenError, UnrecoverableError
 from kube.actors.runtime.instance import ActorInstance, InstanceServices
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.lifecycle import Action, Child, Instruction, SupervisorCore
@@ -24,6 +24,7 @@ from kube.base.callbacks import call_host_function, is_host_code, require_plain_
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import Timer
+from kube.base.errors import format_failure
 from kube.base.logging import USER, Logger, get_logger
 
 C = TypeVar("C")

@@ -2,15 +2,7 @@
 
 from collections.abc import Callable
 
-from kube.base.errors import PicklableError
-
-
-def format_failure(error: BaseException) -> str:
-    try:
-        text = str(error)
-    except Exception:  # noqa: BLE001  # a user's broken __str__ must not prevent the restart
-        text = ""
-    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+from kube.base.errors import PicklableError, format_failure
 
 
 def _describe(error: BaseException, convert: Callable[[object], str] = repr) -> str:

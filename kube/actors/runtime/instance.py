@@ -105,6 +105,10 @@ class ActorInstance:
         yield from self._finish_or_cancel(self._take_hook(), name, seconds, seconds)
         self._cell.mailbox.handling = None
 
+    @property
+    def running_hook(self) -> "asyncio.Task[None] | None":
+        return self._hook
+
     def _take_hook(self) -> "asyncio.Task[None] | None":
         task, self._hook = self._hook, None
         return task

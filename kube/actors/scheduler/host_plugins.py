@@ -5,6 +5,7 @@ import math
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from inspect import iscoroutinefunction
+from itertools import islice
 from numbers import Real
 from typing import Any, Final
 
@@ -13,6 +14,9 @@ import numpy as np
 from kube.base.callbacks import call_host_function
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.logging import USER, get_logger
+from kube.health.evidence import register_part
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Ledger
+from kube.health.locations import describe_error, describe_wait
 from kube.scheduler.config.load import to_plugin_factory
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import ClusterEventWithHint
@@ -31,6 +35,9 @@ class _GuardedPlugin:
 
     def __init__(self, plugin: Any) -> None:
         self._plugin = plugin
+        self._errors: dict[str, str] = {}
+        """The error of each method's last call, or ""."""
+        self._running: dict[object, tuple[str, float]] = {}
 
     def __getattr__(self, name: str) -> Any:
         found = getattr(self._plugin, name)
@@ -41,11 +48,47 @@ class _GuardedPlugin:
         return found
 
     def _call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:
-        return self._check_result(name, call_host_function(method, *arguments), arguments)
+        try:
+            result = self._check_result(name, call_host_function(method, *arguments), arguments)
+        except Exception as error:
+            self._record_call(name, describe_error(error))
+            raise
+        self._record_call(name, "")
+        return result
 
     async def _call_async(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:
-        async with asyncio.timeout(PRE_BIND_TIMEOUT_SECONDS):
-            return self._check_result(name, await call_in_host_task(method, *arguments), arguments)
+        call = object()
+        self._running[call] = name, asyncio.get_running_loop().time()
+        register_part(self, None)
+        try:
+            async with asyncio.timeout(PRE_BIND_TIMEOUT_SECONDS):
+                result = self._check_result(name, await call_in_host_task(method, *arguments), arguments)
+        except Exception as error:
+            self._record_call(name, describe_error(error))
+            raise
+        finally:
+            del self._running[call]
+        self._record_call(name, "")
+        return result
+
+    def _record_call(self, name: str, error: str) -> None:
+        if (
+            name == "events_to_register"
+        ):  # it is also called on a plugin that only validates the configuration
+            return
+        if not self._errors:
+            register_part(self, None)
+        self._errors[name] = error
+
+    def check_health(self, ledger: Ledger) -> None:
+        entry = ledger.open_entry("your code", f"scheduler plugin {self.name}")
+        for name, error in self._errors.items():
+            entry.record_outcome(
+                error and f"{name} failed: {error}", "the last call of each method succeeded"
+            )
+        for name, since in islice(self._running.values(), 1):
+            if (seconds := asyncio.get_running_loop().time() - since) >= GRACE_SECONDS:
+                entry.record_trouble(describe_wait(name, None, seconds), seconds, HUNG_SECONDS)
 
     def _check_result(self, name: str, result: Any, arguments: tuple[Any, ...]) -> Any:
         state = arguments[0] if arguments else None

@@ -83,6 +83,10 @@ class StorageFactory:
             self._named[resource.storage_group, resource.plural] = cacher
         return cacher
 
+    def list_caches(self) -> list[tuple[tuple[str, str], Cacher]]:
+        """Returns the watch cache of each group and resource."""
+        return list(self._named.items())
+
     def object_counts(self) -> Iterator[tuple[tuple[str, str], int]]:
         """Returns the object count for each group and resource whose watch cache is populated."""
         return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.is_cache_populated)

@@ -10,7 +10,7 @@ from typing import Final
 
 from kube.base.cache import LruCache
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, get_logger, notify_warning_listeners
 from kube.base.recent_output import RECORDERS
 from kube.base.terminal import BackgroundStderr, to_printable
 
@@ -34,6 +34,7 @@ class ProgramOutput:
 
     def report_failure(self, key: object, message: str) -> None:
         """Logs a failure, unless one with an equal key was logged recently, or too many others were."""
+        notify_warning_listeners(message, {})  # for the cluster's health, repetitions count too
         now = asyncio.get_running_loop().time()
         if now < (self._reported.get(key) or -inf) or now - self._report_times[0] < 60:
             return

@@ -1,22 +1,24 @@
 """The report's supervision tree."""
 
+import dataclasses
+from collections.abc import Iterable
 from heapq import nlargest
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from kube.actors.controller import ControllerActor
 from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.system import ActorSystem, walk_subtrees
-from kube.dashboard.control_plane.text import shorten
+from kube.health.ledger import RECENT_SECONDS, shorten
 
 MAX_ACTORS: Final = 100
 MAX_KUBELETS: Final = 5
 _KUBELET_PREFIX: Final = "kubelet-"
 _KUBELETS_PER_SECOND: Final = 1000
 """A larger cluster's kubelets are sampled less often than its other actors, which limits their cost."""
-_SLOW_BUSY_FRACTION: Final = 0.8
-_RECENT_FAILURE_SECONDS: Final = 60.0
 
 Problem = Literal["", "slow", "failing"]
 
@@ -29,6 +31,7 @@ class ActorRow(Struct, frozen=True, rename="camel"):
     depth: int
     capacity: int
     queued: int
+    retries: int
     messages_per_second: float
     busy: float
     restarts: int
@@ -55,12 +58,15 @@ class _Activity(Struct, frozen=True, gc=False):
     busy: float
     handled: int
     problem: Problem
+    retries: int = 0
 
 
 class ActorSampler:
     """Compares the actors with their previous sample."""
 
-    def __init__(self, system: ActorSystem) -> None:
+    def __init__(self, system: ActorSystem, parts: Iterable[object] = ()) -> None:
+        """``parts`` includes the user's operators, each of which has an actor system of its own."""
+        self._parts = parts
         self._system = system
         self._kubelets: ActorGroup | None = None
         self._kubelets_age = 0.0
@@ -71,6 +77,10 @@ class ActorSampler:
         cells = [components[name] for name in components if not name.startswith(_KUBELET_PREFIX)]
         cells += self._system.list_application_cells()
         activities = [self._sample_cell(cell, cell.describe(), seconds) for cell in walk_subtrees(cells)]
+        for part in list(self._parts):
+            for name, cell in getattr(part, "list_controller_cells", dict)().items():
+                info = dataclasses.replace(cell.describe(), path=f"/{name}", kind="Controller")
+                activities.append(self._sample_cell(cell, info, seconds))
         paths = {each.info.path for each in activities}
         for info in reversed(self._system.abandoned):
             if info.path not in paths and info.path[1:] not in components:
@@ -105,7 +115,12 @@ class ActorSampler:
     def _sample_cell(self, cell: ActorCell, info: ActorInfo, seconds: float) -> _Activity:
         before = cell.reported or (0, 0.0, 0)
         cell.reported = info.handled, info.busy, info.depth + info.queued
-        return self._measure_activity(info, before, seconds)
+        activity = self._measure_activity(info, before, seconds)
+        if not isinstance(controller := cell.actor, ControllerActor):
+            return activity
+        info.last_failure = info.last_failure or controller.last_error
+        problem = "failing" if controller.is_failing else activity.problem
+        return replace(activity, problem=problem, retries=controller.retries)
 
     def _summarize(
         self, activities: list[_Activity], idle_capacities: list[int], limit: int, seconds: float
@@ -128,9 +143,9 @@ class ActorSampler:
         busy = max(0.0, min(1.0, (info.busy - busy_before) / seconds))
         is_backlogged = min(waiting_before, info.depth + info.queued) > handled
         problem: Problem = ""
-        if info.last_failure and self._system.clock.monotonic() - info.failed_at < _RECENT_FAILURE_SECONDS:
+        if info.last_failure and self._system.clock.monotonic() - info.failed_at < RECENT_SECONDS:
             problem = "failing"
-        elif is_backlogged or busy >= _SLOW_BUSY_FRACTION:
+        elif is_backlogged:
             problem = "slow"
         return _Activity(info, busy, handled, problem)
 
@@ -144,6 +159,7 @@ class ActorSampler:
             depth=info.depth,
             capacity=info.capacity,
             queued=info.queued,
+            retries=activity.retries,
             messages_per_second=round(activity.handled / seconds, 1),
             busy=round(activity.busy, 4),
             restarts=info.restarts,

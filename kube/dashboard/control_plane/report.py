@@ -12,8 +12,10 @@ import msgspec
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.dashboard.control_plane.actors import ActorGroup, ActorSampler
+from kube.dashboard.control_plane.health import HealthReport, abridge_health
 from kube.dashboard.control_plane.store import StoreReport, describe_store
 from kube.dashboard.control_plane.watches import Watches, WatchSampler
+from kube.dashboard.interface import Monitor
 from kube.store.kv import Store
 
 _MIN_INTERVAL_SECONDS: Final = 0.5
@@ -31,7 +33,10 @@ class ThrottledWrites(msgspec.Struct, frozen=True, rename="camel"):
 class Report(msgspec.Struct, frozen=True, rename="camel"):
     """All fields are documented in docs/reference/diagnostics.md."""
 
+    health: HealthReport
     seconds: float
+    loop_delay_seconds: float
+    store_delay_seconds: float
     requests_per_second: float
     writes_per_second: float
     revisions_per_second: float
@@ -46,12 +51,13 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
 class ControlPlaneReporter:
     """Serves one instance of the API server."""
 
-    def __init__(self, system: ActorSystem, store: Store, backend: VerbDispatcher) -> None:
+    def __init__(self, system: ActorSystem, store: Store, backend: VerbDispatcher, monitor: Monitor) -> None:
+        self._monitor = monitor
         self._backpressure = system.backpressure
         self._store = store
         self._backend = backend
         self._stopwatch = system.stopwatch
-        self._actors = ActorSampler(system)
+        self._actors = ActorSampler(system, monitor.evidence.parts)
         self._watches = WatchSampler(backend.open_watches)
         self._lock = asyncio.Lock()
         self._totals: dict[str, int] = {}
@@ -71,7 +77,8 @@ class ControlPlaneReporter:
             return self._encoded
 
     async def _sample(self) -> Report:
-        store = await describe_store(self._store)
+        health = await self._monitor.check()
+        store = await describe_store(self._store, health)
         now = self._stopwatch()
         seconds = max(now - self._sampled_at, _MIN_INTERVAL_SECONDS)
         self._sampled_at = now
@@ -84,7 +91,10 @@ class ControlPlaneReporter:
         writes, revision = self._backpressure.writes, store.revision
         may_reuse = bool(self._encoded)  # after a pause, the kubelets' figures are out of date
         return Report(
+            health=abridge_health(health),
             seconds=round(seconds, 3),
+            loop_delay_seconds=round(self._monitor.measure_loop_delay(seconds), 4),
+            store_delay_seconds=round(self._monitor.get_store_delay(), 4),
             requests_per_second=compute_rate("requests", self._backend.requests),
             writes_per_second=compute_rate("writes", writes.started),
             revisions_per_second=0.0 if revision is None else compute_rate("revisions", revision, revision),

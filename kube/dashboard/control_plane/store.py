@@ -1,11 +1,12 @@
 """The report's store members. Reading them needs no quorum."""
 
 import asyncio
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
 
-from kube.dashboard.control_plane.text import shorten
+from kube.health.ledger import Health
 from kube.store.errors import StoreError
 from kube.store.front import StoreFrontend
 from kube.store.kv import Store, StoreStatus
@@ -23,30 +24,38 @@ class MemberRow(Struct, frozen=True, rename="camel"):
     lag: int | None = None
 
 
+class EndpointRow(Struct, frozen=True):
+    address: str
+    problem: str
+
+
 class StoreReport(Struct, frozen=True):
     revision: int | None
     problem: str
     members: list[MemberRow]
+    endpoints: list[EndpointRow]
 
 
-async def describe_store(store: Store) -> StoreReport:
+async def describe_store(store: Store, health: Health) -> StoreReport:
     status = None
-    try:
+    with suppress(StoreError, TimeoutError):  # the health names the cause
         async with asyncio.timeout(_TIMEOUT_SECONDS):
             status = await store.status()
-        problem = ", ".join(status.errors).strip() if status.leader else "no leader"
-    except StoreError as error:
-        problem = str(error)
-    except TimeoutError:
-        problem = f"no response within {_TIMEOUT_SECONDS:g} s"
+    problems = {
+        each.name: each.detail if each.status == "unhealthy" else ""
+        for each in health.checks
+        if each.area == "store"
+    }
     members = []
     if isinstance(store, LocalStore):
         members = _list_local_members(store.front)
-        if len(store.front.running_members) <= len(members) // 2:
-            problem = "no quorum"
     elif status is not None:
         members = [_describe_remote_member(status, member) for member in status.members]
-    return StoreReport(None if status is None else status.revision, shorten(problem), members)
+    addresses = getattr(getattr(store, "config", None), "endpoints", ())  # only a client of etcd has them
+    endpoints = [EndpointRow(each, problems.get(f"store member {each}", "")) for each in addresses]
+    return StoreReport(
+        None if status is None else status.revision, problems.get("store", ""), members, endpoints
+    )
 
 
 def _list_local_members(front: StoreFrontend) -> list[MemberRow]:

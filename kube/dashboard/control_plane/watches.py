@@ -9,7 +9,7 @@ from msgspec import Struct
 from kube.apiserver.authentication.interface import APISERVER, CONTROLLER_MANAGER, NODES, SCHEDULER
 from kube.apiserver.backend.watch import OpenWatch
 from kube.dashboard.control_plane.sockets import SocketBacklog, sample_backlogs
-from kube.dashboard.control_plane.text import shorten
+from kube.health.ledger import shorten
 
 MAX_WATCHES: Final = 50
 _KUBELET_WATCHES_PER_SECOND: Final = 2000

@@ -1,10 +1,12 @@
 // The Control plane tab: the path of a write, what holds it up, and the tables of actors, members and watches.
 
 import { poll, read } from "./api.js";
-import { count, make } from "./dom.js";
+import { drawCharts } from "./charts.js";
+import { count, make, number, update } from "./dom.js";
+import { showHealth, showSilence } from "./health.js";
 
 const PAUSE = 1000;
-const MOST_FINDINGS = 6;
+const MOST_NOTES = 4;
 const BACKLOGS = {
   apiServer: "the API server",
   store: "the store",
@@ -21,10 +23,10 @@ const STAGE_BY_PATH = [
   [/^\/controller-manager(\/|$)/, "controllers"],
   [/^\/kubelet-/, "kubelets"],
 ];
-const HEALTH_BY_PROBLEM = { slow: "unready", failing: "failing" };
+const STAGE_BY_AREA = { store: "store", nodes: "kubelets", workloads: "clients", "your code": "clients" };
+const HEALTH_BY_PROBLEM = { slow: "busy", failing: "failing" };
 const HEALTH_BY_ROLE = { leader: "running", follower: "running", stopped: "failing", unknown: "completed" };
 
-const number = (value) => value?.toLocaleString("en", { maximumFractionDigits: value < 10 ? 1 : 0 }) ?? "–";
 const percent = (fraction) => `${number(100 * fraction)} %`;
 const small = (text) => make("small", {}, text);
 const stageOf = ({ path, isApplication }) =>
@@ -42,40 +44,27 @@ function describeLag({ unreadBytes, unreadEvents, revisionsBehind }) {
   return new Intl.ListFormat("en-GB").format(parts.filter(Boolean)) || "0";
 }
 
-function describeProblem({ path, problem, state, busy, depth, queued, restarts, lastFailure }) {
-  const name = `The actor ${path.slice(1)}`;
-  if (problem === "slow" && queued) return `${name} is slow: its work queue holds ${count(queued, "item")}.`;
-  if (problem === "slow") return `${name} is slow: ${percent(busy)} busy, with ${count(depth, "message")} waiting.`;
-  if (state === "stopped") return `${name} was stopped after ${count(restarts, "restart")}. ${lastFailure}`;
-  return `${name} has crashed (${count(restarts, "restart")}). ${lastFailure}`;
-}
-
-/** Returns what is wrong as sentences, failures first. Each names the stage of the diagram that it marks. */
-function listFindings({ store, throttled, actors, kubelets, watches }) {
-  const findings = [];
-  const add = (stage, health, text) => findings.push({ stage, health, text });
-  if (store.problem) add("store", "failing", `The store is failing: ${store.problem}.`);
-  const leader = !store.problem && store.members.find(({ role }) => role === "leader");
-  const leads = leader ? ` Member ${leader.id} leads in term ${leader.term}.` : "";
-  for (const { id, role } of store.members)
-    if (role === "stopped") add("store", "unready", `Store member ${id} is stopped.${leads}`);
+/** Returns where work waits at this moment. That is normal under load: only the health says when it is too much. */
+function listQueues({ throttled, actors, kubelets, watches }) {
+  const notes = [];
+  const add = (stage, text) => notes.push({ stage, health: "busy", text });
   for (const { backlog, resource, writesPerSecond } of throttled) {
     const text = `Writes of ${resource} are throttled by a backlog in ${BACKLOGS[backlog]}`;
-    const stage = backlog === "events" ? "kubelets" : backlog;
-    add(stage, "unready", `${text}: ${number(writesPerSecond)} a second are delayed.`);
+    add(backlog === "events" ? "kubelets" : backlog, `${text}: ${number(writesPerSecond)} a second are delayed.`);
   }
-  for (const actor of [...actors.items, ...kubelets.items])
-    if (actor.problem) add(stageOf(actor), HEALTH_BY_PROBLEM[actor.problem], describeProblem(actor));
+  for (const actor of [...actors.items, ...kubelets.items].filter(({ problem }) => problem === "slow")) {
+    const waiting = actor.queued ? count(actor.queued, "item") : count(actor.depth, "message");
+    add(stageOf(actor), `${actor.path.slice(1)} has ${waiting} waiting.`);
+  }
   for (const watch of watches.items.filter(({ isBehind }) => isBehind))
-    add("watches", "unready", `A watch of ${watch.resource} by ${clientOf(watch)} is ${describeLag(watch)} behind.`);
-  return findings.sort((one, other) => (other.health === "failing") - (one.health === "failing"));
+    add("watches", `A watch of ${watch.resource} by ${clientOf(watch)} is ${describeLag(watch)} behind.`);
+  return notes;
 }
 
-function drawFindings(findings) {
-  const shown = findings.slice(0, MOST_FINDINGS);
-  if (findings.length > shown.length) shown.push({ health: "completed", text: "The tables mark more." });
-  if (!shown.length) shown.push({ health: "running", text: "No backlog or failure was found." });
-  return shown.map(({ health, text }) => make("li", { "data-health": health }, text));
+function listFailingStages({ checks }) {
+  const findStage = ({ area, name }) => STAGE_BY_AREA[area] ?? stageOf({ path: `/${name}` }) ?? name;
+  const failing = checks.filter(({ status }) => status === "unhealthy");
+  return failing.map((check) => ({ stage: findStage(check), health: "failing" }));
 }
 
 function drawEdge(rate, unit) {
@@ -139,6 +128,7 @@ function drawGauge(fraction, ...text) {
 function drawActor(actor, name, level, rate) {
   const { state = "running", depth, capacity, queued, busy, lastFailure } = actor;
   const notes = [actor.isApplication && actor.kind, state !== "running" && state, queued && `${number(queued)} queued`];
+  if (actor.retries) notes.push(`${number(actor.retries)} retried`);
   const row = drawRow(
     HEALTH_BY_PROBLEM[actor.problem] ?? (state === "running" ? "running" : "completed"),
     [name, " ", small(notes.filter(Boolean).join(" · ")), lastFailure ? make("p", {}, lastFailure) : null],
@@ -176,7 +166,7 @@ function drawMember(member) {
 
 function drawWatch(watch) {
   return drawRow(
-    watch.isBehind ? "unready" : "running",
+    watch.isBehind ? "busy" : "running",
     [clientOf(watch), " ", small(watch.userAgent && watch.user)],
     [watch.resource, " ", small(`${watch.namespace && `in ${watch.namespace}`} ${watch.selector}`)],
     number(watch.eventsPerSecond),
@@ -184,21 +174,13 @@ function drawWatch(watch) {
   );
 }
 
-/** Replaces only the children that differ, so that the user can select the text of the others. */
-function update(selector, children) {
-  const parent = document.querySelector(selector);
-  for (const [index, child] of children.entries()) {
-    const old = parent.children[index];
-    if (!old) parent.append(child);
-    else if (!old.isEqualNode(child)) old.replaceWith(child);
-  }
-  while (parent.children.length > children.length) parent.lastChild.remove();
-}
-
 function draw(report) {
-  const findings = listFindings(report);
-  update("#diagram", drawDiagram(report, findings));
-  update("#findings", drawFindings(findings));
+  const queues = listQueues(report);
+  const notes = queues.slice(0, MOST_NOTES).map(({ health, text }) => make("li", { "data-health": health }, text));
+  showHealth(report.health);
+  update("#diagram", drawDiagram(report, [...listFailingStages(report.health), ...queues]));
+  update("#charts", drawCharts(report));
+  update("#load", notes);
   update("#actors tbody", drawActors(report));
   update("#members tbody", report.store.members.map(drawMember));
   update("#watches tbody", report.watches.items.map(drawWatch));
@@ -217,8 +199,7 @@ export function followControlPlane(section, signal) {
       section.classList.remove("stale");
     } catch ({ message }) {
       section.classList.add("stale");
-      const text = `The cluster does not respond: ${message}. If it has restarted, open its new link.`;
-      update("#findings", drawFindings([{ health: "failing", text }]));
+      showSilence(message);
     }
   }
   section.classList.add("stale");

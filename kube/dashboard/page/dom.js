@@ -45,3 +45,17 @@ export function isKnown(section, keys) {
   section.keys = keys.join();
   return section.keys === before;
 }
+
+/** Replaces only the children that differ, so that the user can select the text of the others. */
+export function update(selector, children) {
+  const parent = document.querySelector(selector);
+  for (const [index, child] of children.entries()) {
+    const old = parent.children[index];
+    if (!old) parent.append(child);
+    else if (!old.isEqualNode(child)) old.replaceWith(child);
+  }
+  while (parent.children.length > children.length) parent.lastChild.remove();
+}
+
+export const number = (value) =>
+  value?.toLocaleString("en", { maximumFractionDigits: value < 10 ? 1 : 0 }) ?? "–";

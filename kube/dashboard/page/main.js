@@ -5,6 +5,7 @@ import { HEALTH, start } from "./cluster.js";
 import { followControlPlane } from "./control_plane.js";
 import { closeDetails, openDetails, refreshDetails } from "./details.js";
 import { isKnown, make, setText } from "./dom.js";
+import { followHealth } from "./health.js";
 import { NodeMap } from "./map.js";
 import { followKinds, followTable } from "./resources.js";
 import { followServices } from "./services.js";
@@ -45,6 +46,8 @@ function showTab(name) {
   if (name === "controlPlane") {
     closeDetails();
     followControlPlane(element("control-plane"), polls.signal);
+  } else if (hasToken) {
+    followHealth(polls.signal);
   }
   if (name === "services") followServices(picker.value, showTable, polls.signal);
   if (name !== "resources") return;
@@ -163,6 +166,7 @@ for (const health of HEALTH) {
   });
 }
 element("filters").replaceChildren(...Object.values(filters));
+element("mark").addEventListener("click", () => showTab("controlPlane"));
 search.addEventListener("input", draw);
 picker.addEventListener("change", () => showTab(tab));
 document.addEventListener("keydown", (event) => {
@@ -184,8 +188,9 @@ search.addEventListener("keydown", (event) => {
 });
 setInterval(() => list.draw(), 1000);
 
-function say(text, isWell = false) {
-  element("connection").dataset.health = isWell ? "running" : "failing";
+/** Says why the lists may be out of date. */
+function say(text) {
+  element("connection").hidden = !text;
   setText(element("connection"), text);
 }
 
@@ -198,7 +203,7 @@ const hasToken = takeToken();
 const lastTab = sessionStorage.getItem(STORED_TAB);
 showTab(hasToken && lastTab in VIEWS ? lastTab : "pods");
 if (hasToken) {
-  const onConnection = (isConnected) => say(isConnected ? "live" : "connecting…", isConnected);
+  const onConnection = (isConnected) => say(isConnected ? "" : "connecting…");
   start(plan, onConnection).catch(({ message }) => say(message));
   showVersion().catch(() => {});
   poll(new AbortController().signal, showNamespaces);

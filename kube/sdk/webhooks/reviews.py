@@ -20,6 +20,8 @@ from kube.client.classes.merge import merge_changes
 from kube.client.classes.unchecked import UncheckedDecoder
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.kinds import get_api_version_and_kind, get_user_class
+from kube.health.evidence import LastCall, unregister_part
+from kube.health.locations import describe_error, describe_wait
 from kube.sdk.client import Client
 from kube.sdk.convert import to_dict
 from kube.sdk.webhooks.configuration import Route, list_versions
@@ -46,6 +48,12 @@ class Reviewer:
         self._tasks = HostTaskOwner("webhook", on_error=lambda *_: None)
         # In process, a function must not inherit the context variables of the API server's request.
         self._context = contextvars.copy_context()
+        self._last_calls = {
+            id(route): LastCall(
+                f"{'webhook' if isinstance(route.hook, Admission) else 'conversion'} {path[1:]}", client.clock
+            )
+            for path, route in routes.items()
+        }
 
     def _list_paths_of_other_versions(self) -> dict[str, Route]:
         """During an upgrade, the configuration of another release may name another version of a kind."""
@@ -73,27 +81,39 @@ class Reviewer:
         )
         answer = self._answer(path, route, review["request"])
         task = self._context.run(self._tasks.start, answer, name=path[1:])
+        began = task.get_loop().time()
         try:
             await wait_for_task(task, seconds)
         finally:
             if not task.done() and not self._tasks.closed:
+                # The API server's timeout may come just before this one. An impatient client proves nothing.
+                if task.get_loop().time() - began >= 0.9 * seconds:
+                    self._last_calls[id(route)].error = describe_wait("its last call", task, seconds)
                 self._tasks.start(stop_host_tasks([task]), name="stop")
         if not task.done() or task.cancelled():
             return 500, b"the function was cancelled, or did not return in time"
         return 200, serializer.encode({**header, "response": {"uid": uid, **task.result()}})
 
     async def aclose(self) -> None:
+        for each in self._last_calls.values():
+            unregister_part(each)
         await self._tasks.aclose()
 
     async def _answer(self, path: str, route: Route, request: Tree) -> Tree:
         IS_IN_WEBHOOK.set(True)
         hook = route.hook
+        last_call = self._last_calls[id(route)]
         warnings: list[object] = []
         try:
             if isinstance(hook, Conversion):
-                return await call_async_host_function(_convert_objects, hook, request)
+                converted = await call_async_host_function(_convert_objects, hook, request)
+                last_call.error = ""
+                return converted
             response = await call_async_host_function(self._admit, route, hook, request, warnings)
+            last_call.error = ""
         except Exception as error:  # noqa: BLE001  # any failure rejects this request
+            is_verdict = isinstance(hook, Admission) and _is_verdict(error)
+            last_call.error = "" if is_verdict else describe_error(error)
             status = _report_failure(path, error)
             if isinstance(hook, Conversion):
                 return {"result": status}
@@ -172,13 +192,17 @@ def _decode_with_ratcheting(cls: type, new: Tree, old: Tree) -> tuple[Any, Any] 
     return pair if all(each in before.misfits for each in after.misfits) else None
 
 
+def _is_verdict(error: Exception) -> bool:
+    return isinstance(error, ValueError | PermissionError | ApiError) and bool(str(error))
+
+
 def _report_failure(path: str, error: Exception) -> Tree:
     """Returns the Status of a rejection. Logs the error if it looks like a bug rather than a verdict."""
     if isinstance(error, InvalidError):
         status: Tree = codec.to_tree(error.to_status())
         return status
     message = str(error)
-    if not message or not isinstance(error, ValueError | PermissionError | ApiError):
+    if not _is_verdict(error):
         _LOG.error("webhook failed", webhook=path[1:], exc_info=error)
         message = f"{type(error).__name__}: {message}".removesuffix(": ")
     return {"status": "Failure", "code": 403, "reason": "Forbidden", "message": message}

@@ -15,8 +15,10 @@ from kube.apiserver.admission.webhooks.hooks import ConfiguredWebhook
 from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, SERVER_ERROR, WebhookMetrics
 from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
 from kube.apiserver.webhook.errors import InvalidTLSConfigError, OutgoingRequestError, error_from_response
+from kube.base.cache import LruCache
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
+from kube.health.evidence import LastCall
 
 _LOG: Final = get_logger(__name__)
 _DEFAULT_TIMEOUT_SECONDS: Final = 10
@@ -33,6 +35,7 @@ class WebhookCaller:
         self._clock = parts.clock
         self._rng = parts.chance
         self._kind = kind
+        self._last_calls: LruCache[str, LastCall] = LruCache(1024)
 
     async def call(
         self, hook: ConfiguredWebhook, ctx: AdmissionContext, versioned: VersionedAdmissionRequest
@@ -51,6 +54,7 @@ class WebhookCaller:
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
             deadline = None if ctx.observation is None else ctx.observation.deadline
             verdict = await self._send_review(hook, versioned, deadline)
+            self._record_call(hook, "")
             response = verdict.response
             for key, value in response.audit_annotations.items():
                 ctx.annotate(f"{hook.name}/{key}", value)
@@ -64,6 +68,7 @@ class WebhookCaller:
                 raise refusal
         except (ReviewError, OutgoingRequestError) as failure:
             text = f"failed calling webhook {quote(hook.name)}: {failure}"
+            self._record_call(hook, str(failure))
             code = 503
             if hook.webhook.failure_policy != "Ignore":
                 error = CALLING_ERROR
@@ -77,6 +82,11 @@ class WebhookCaller:
                 ctx.observation.waited += seconds
             self._metrics.observe(labels, seconds, code, error)
         return verdict
+
+    def _record_call(self, hook: ConfiguredWebhook, error: str) -> None:
+        if hook.name not in self._last_calls:
+            self._last_calls[hook.name] = LastCall(f"webhook {hook.name}", self._clock)
+        self._last_calls[hook.name].error = error
 
     async def _send_review(
         self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest, deadline: float | None

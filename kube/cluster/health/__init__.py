@@ -1,0 +1,1 @@
+"""The checks behind ``Cluster.health``. Only ``monitor`` is imported before someone asks for the result."""

@@ -1,0 +1,133 @@
+"""Checks the actors of the cluster and of its host program, and the watches that feed them."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from kube.actors.controller import ControllerActor
+from kube.actors.runtime.ask import Reply
+from kube.actors.runtime.cell import ActorCell
+from kube.actors.runtime.supervision import ActorState
+from kube.actors.runtime.system import ActorSystem, walk_subtrees
+from kube.apiserver.backend.watch import OpenWatch
+from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.cluster.health.interface import CheckedCluster
+from kube.health.ledger import (
+    BACKLOG_SECONDS,
+    HUNG_SECONDS,
+    RECENT_SECONDS,
+    Entry,
+    Ledger,
+    WaitTracker,
+)
+from kube.health.locations import describe_error, describe_wait
+
+_CELL_COST_MICROSECONDS: Final = 5
+_RUNS: Final = "it runs, and keeps up with its work"
+
+
+async def check_components(cluster: CheckedCluster, waits: WaitTracker, ledger: Ledger) -> None:
+    system, config = cluster.system, cluster.config
+    if system.failure is not None:
+        ledger.open_entry("components", "cluster").record(
+            "unhealthy", f"it has stopped: {describe_error(system.failure)}"
+        )
+    cells = system.components.cells
+    expected = {"api-server": True, "scheduler": config.scheduler, "controller-manager": config.controllers}
+    for name, is_expected in expected.items():
+        if is_expected and name not in cells and f"{name}-election" not in cells:
+            ledger.open_entry("components", name).record("unhealthy", "it is stopped")
+    async for batch in iter_batches_with_checkpoints(
+        list(walk_subtrees(cells.values())), _CELL_COST_MICROSECONDS
+    ):
+        for cell in batch:
+            entry = _judge_actor(cell, waits)
+            top = cell.path.split("/")[1]
+            if entry.status != "healthy":
+                ledger.entries["components", cell.path[1:]] = entry
+            elif cell.path[1:] == top and not top.startswith(
+                ("kubelet-", "store-")
+            ):  # these have other entries
+                ledger.entries["components", top] = entry
+    if (instance := cluster.api.loopback.instance) is not None:
+        _check_watches(instance.backend.open_watches.items(), waits, ledger)
+    for rule in cluster.list_faults():
+        if rule.hits != (rule.spec.times or (1 if rule.spec.nth else None)):
+            detail = f"cluster.faults injects {rule.spec.action} ({rule.hits} hits)"
+            ledger.open_entry("components", f"fault {rule.id}").record("unhealthy", detail)
+
+
+async def check_application_actors(system: ActorSystem, waits: WaitTracker, ledger: Ledger) -> None:
+    cells = list(walk_subtrees(system.list_application_cells()))
+    async for batch in iter_batches_with_checkpoints(cells, _CELL_COST_MICROSECONDS):
+        for cell in batch:
+            ledger.entries["your code", f"actor {cell.path[1:]}"] = _judge_actor(cell, waits)
+    for info in system.abandoned:
+        # A parent that lives on has dealt with the end of its child.
+        is_settled = info.path.count("/") > 1 and system.clock.monotonic() - info.failed_at >= RECENT_SECONDS
+        if not is_settled and system.lookup(info.path) is None:
+            detail = f"it was stopped after {info.restarts} restarts: {info.last_failure}"
+            ledger.open_entry("your code", f"actor {info.path[1:]}").record("unhealthy", detail)
+
+
+def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
+    entry, info = Entry(), cell.refresh_info()
+    if info.last_failure and cell.system.clock.monotonic() - info.failed_at < RECENT_SECONDS:
+        entry.record("unhealthy", f"it has crashed (restarts: {info.restarts}): {info.last_failure}")
+    if cell.state is not ActorState.RUNNING:
+        seconds = waits.measure((cell.instance, cell.state), done=0, waiting=1)
+        hook = cell.instance.running_hook
+        detail = (
+            f"it is {info.state}"
+            if hook is None
+            else describe_wait(f"it is {info.state}: its hook", hook, seconds)
+        )
+        entry.record_trouble(detail, seconds, HUNG_SECONDS)
+    elif isinstance(cell.actor, ControllerActor):
+        cell.actor.judge_queue(entry)
+        cell.actor.judge_workers(entry)
+    else:
+        entry.record("healthy", _RUNS)
+        _judge_handler(cell, entry)
+    waited = waits.measure(cell, done=info.handled, waiting=info.depth)
+    if waited >= BACKLOG_SECONDS:
+        entry.record(
+            "unhealthy",
+            f"it is too slow: its mailbox holds {info.depth:,}, and the oldest message has waited at least {waited:.0f} s",
+        )
+    # A small mailbox never makes a message wait long, but it refuses or drops the others.
+    is_full = info.depth >= max(1, 0.9 * info.capacity)
+    if waits.measure((cell, "full"), done=0, waiting=is_full) >= BACKLOG_SECONDS and not cell.mailbox.senders:
+        entry.record(
+            "unhealthy",
+            f"its mailbox of {info.capacity:,} stays full ({info.dead_letters:,} messages dropped)",
+        )
+    return entry
+
+
+def _judge_handler(cell: ActorCell, entry: Entry) -> None:
+    turns, handling = cell.instance.turns, cell.mailbox.handling
+    if turns.handler is None or handling is None:
+        return
+    seconds = cell.system.stopwatch() - turns.awaiting_since
+    if seconds >= BACKLOG_SECONDS:
+        # A long handler may be intended, as long as nothing waits for it.
+        is_awaited = cell.mailbox.depth or (isinstance(handling[2], Reply) and seconds >= HUNG_SECONDS)
+        entry.record(
+            "unhealthy" if is_awaited else "not checked", describe_wait("its handler", turns.handler, seconds)
+        )
+
+
+def _check_watches(watches: Iterable[tuple[int, OpenWatch]], waits: WaitTracker, ledger: Ledger) -> None:
+    entry = ledger.open_entry("components", "watches")
+    entry.record("healthy", "no events are stuck in the server's queues")
+    for number, watch in watches:
+        if not watch.unread:
+            continue
+        unread = len(watch.unread)
+        waited = waits.measure(("watch", number), done=watch.handle.delivered - unread, waiting=unread)
+        if waited >= BACKLOG_SECONDS:
+            client = watch.user_agent or watch.user.username
+            entry.record(
+                "unhealthy",
+                f"a watch of {watch.resource.plural} by {client} has left events unread for {waited:.0f} s",
+            )

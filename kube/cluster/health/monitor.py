@@ -1,0 +1,106 @@
+"""Owns what a running cluster needs for its health checks, and starts each piece when it is first needed."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from kube.actors.runtime.system import ActorSystem
+from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.base.clock import StallTolerantClock
+from kube.base.concurrency.offload import import_in_thread
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.on_demand import LazyModule
+from kube.health.blocked_loop import BlockedLoopReporter
+from kube.health.evidence import Evidence
+from kube.health.ledger import Health, HealthCheck
+from kube.store.kv import Store
+
+if TYPE_CHECKING:
+    from kube.cluster.health import checker
+    from kube.cluster.health.interface import CheckedCluster
+else:
+    checker = LazyModule("kube.cluster.health.checker")
+
+_STALLS_BEFORE_WATCHING: Final = 2
+"""A single stall is usually an import or a debugger, which is no reason to start a thread."""
+
+
+class HealthMonitor:
+    def __init__(self, clock: StallTolerantClock) -> None:
+        self.evidence = Evidence(clock)
+        self._cluster: CheckedCluster | None = None
+        self._started_at = clock.now()
+        self._tasks = TaskOwner("health", on_error=lambda *_: None)
+        self._running: asyncio.Task[Health] | None = None
+        self._checker: checker.HealthChecker | None = None
+        self._watcher: BlockedLoopReporter | None = None
+        self._stalls = 0
+        self._clock = clock
+
+    def begin(self, cluster: "CheckedCluster") -> None:
+        """Call this when the cluster has started."""
+        self._cluster = cluster
+        self.evidence.has_started = True
+        self._clock.on_stall = partial(self._count_stall, cluster)
+        if cluster.config.name is not None:
+            self._watch_loop(cluster)
+
+    def _watch_loop(self, cluster: "CheckedCluster") -> None:
+        if self._watcher is None and self.evidence.is_real_time:
+            terminal = cluster.machines.programs.runner.output.terminal if cluster.config.print_logs else None
+            self._watcher = BlockedLoopReporter(terminal)
+
+    def _count_stall(self, cluster: "CheckedCluster") -> None:
+        self._stalls += 1
+        if self._stalls >= _STALLS_BEFORE_WATCHING:
+            self._watch_loop(cluster)
+
+    def create_reporter(
+        self, system: ActorSystem, store: Store, backend: VerbDispatcher
+    ) -> Callable[[], Awaitable[bytes]]:
+        from kube.dashboard.control_plane.report import ControlPlaneReporter  # noqa: PLC0415  # lazy import: few clusters are asked for it
+
+        return ControlPlaneReporter(system, store, backend, self).render
+
+    def get_store_delay(self) -> float:
+        """Returns how long the store took to respond to the last check."""
+        return 0.0 if self._checker is None else self._checker.store_delay
+
+    def measure_loop_delay(self, seconds: float) -> float:
+        """Returns the event loop's longest delay in the last ``seconds``."""
+        probes = () if self._watcher is None else self._watcher.list_probes(seconds)
+        return max((each.delay for each in probes), default=0.0)
+
+    async def check(self) -> Health:
+        """Concurrent callers share one check, and a caller's timeout does not end it."""
+        if self._tasks.closed:
+            return describe_stopped_cluster()
+        if self._running is None or self._running.done():
+            self._running = self._tasks.start(self._check(), name="check")
+        task = self._running
+        await wait_for_task(task)
+        return describe_stopped_cluster() if task.cancelled() else task.result()
+
+    async def _check(self) -> Health:
+        if self._cluster is None:
+            return describe_stopped_cluster("it is still starting")
+        if self._checker is None:
+            self._watch_loop(self._cluster)
+            await import_in_thread("kube.cluster.health.checker")
+            self._checker = checker.HealthChecker(
+                self._cluster, self.evidence, self._watcher, self._tasks, started_at=self._started_at
+            )
+        return await self._checker.check()
+
+    async def aclose(self) -> None:
+        self._clock.on_stall = None
+        self.evidence.close()
+        await self._tasks.aclose()
+        self._checker = self._cluster = None
+        if self._watcher is not None:
+            self._watcher.close()
+
+
+def describe_stopped_cluster(reason: str = "it is not running") -> Health:
+    return Health("unhealthy", (HealthCheck("components", "cluster", "unhealthy", reason),))

@@ -1,0 +1,56 @@
+// The cluster's health: the mark in the page's header, and the list in the Control plane tab.
+
+import { poll, read } from "./api.js";
+import { count, make, setText, update } from "./dom.js";
+
+const TIMEOUT = 10_000;
+const COLOUR_BY_STATUS = { healthy: "running", unhealthy: "failing", "not checked": "completed" };
+
+function showMark(status, text, title) {
+  const mark = document.getElementById("mark");
+  mark.dataset.health = COLOUR_BY_STATUS[status];
+  mark.title = title;
+  setText(mark, text);
+}
+
+const drawLine = (status, ...text) => make("li", { "data-health": COLOUR_BY_STATUS[status] }, text);
+const drawCheck = ({ name, status, detail }) => drawLine(status, make("b", {}, name), ` is ${status}: ${detail}`);
+
+function drawChecks(checks, total) {
+  const lines = checks.map(drawCheck);
+  if (total > lines.length) lines.push(drawLine("not checked", `cluster.health() lists ${total - lines.length} more.`));
+  return lines;
+}
+
+export function showHealth({ status, total, unhealthy, unchecked, checks }) {
+  const passed = checks.filter((check) => check.status === "healthy");
+  const others = checks.filter((check) => check.status !== "healthy");
+  const findings = drawChecks(others, unhealthy + unchecked);
+  const healthy = total - unhealthy - unchecked;
+  const title = findings.slice(0, 5).map(({ textContent }) => textContent);
+  showMark(status, others.length ? `${unhealthy || unchecked} ${status}` : status, title.join("\n"));
+  update("#findings", others.length ? findings : [drawLine(status, "Every part was checked, and is healthy.")]);
+  update("#evidence", drawChecks(passed, healthy));
+  document.querySelector("#health details").hidden = !healthy;
+  setText(document.querySelector("#health summary"), count(healthy, "healthy part"));
+}
+
+export function showSilence(reason) {
+  const text =
+    `The cluster does not respond: ${reason}. If a call blocks its event loop, the program's log names that call. ` +
+    "If it has restarted, open its new link.";
+  showMark("unhealthy", "not responding", text);
+  update("#findings", [drawLine("unhealthy", text)]);
+  document.querySelector("#health details").hidden = true;
+}
+
+/** Keeps the mark up to date until the signal aborts. The Control plane tab gets the health with its report. */
+export function followHealth(signal) {
+  poll(signal, async () => {
+    try {
+      showHealth(await (await read("health", { signal: AbortSignal.timeout(TIMEOUT) })).json());
+    } catch ({ message }) {
+      showSilence(message);
+    }
+  });
+}
