@@ -26,9 +26,11 @@ from kube.store.wal.syncer import ThreadedIoExecutor
 
 if TYPE_CHECKING:
     from kube.store.wal import directory as directories
+    from kube.store.wal import member_count
     from kube.store.wal.directory import StoreDirectory
 else:
     directories = LazyModule("kube.store.wal.directory")
+    member_count = LazyModule("kube.store.wal.member_count")
 
 _URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _HOST_AND_PORT: Final = re.compile(r"[\w.-]{2,}:\d{4,5}(,|$)")
@@ -73,7 +75,7 @@ class EmbeddedStore(LocalStore):
 async def open_store(
     data_dir: str | os.PathLike[str] | Etcd3Config | None = None,
     *,
-    replicas: int = 1,
+    replicas: int | None = None,
     etcd_listen: tuple[str, int] | None = None,
     keep_revisions: int | None = None,
 ) -> AsyncIterator[EmbeddedStore]:
@@ -81,6 +83,7 @@ async def open_store(
 
     - ``data_dir``: by default, the store is in memory. An ``etcd://`` or ``unix://`` URL or an ``Etcd3Config``
       connects to a running store instead. The result then has only the methods of ``StoreClient``.
+    - ``replicas``: by default, the number of members that ``data_dir`` has, or 1 for a new store.
     - ``etcd_listen``: a host and port at which to serve etcd's gRPC API, without TLS or authentication.
     - ``keep_revisions``: every second, the history is compacted to this many revisions. By default, it is kept.
 
@@ -90,7 +93,7 @@ async def open_store(
     parts = AsyncExitStack()
     try:
         if isinstance(data_dir, Etcd3Config) or (isinstance(data_dir, str) and _URL.match(data_dir)):
-            if (replicas, etcd_listen, keep_revisions) != (1, None, None):
+            if replicas not in (None, 1) or (etcd_listen, keep_revisions) != (None, None):
                 raise ValueError(
                     "replicas, etcd_listen and keep_revisions are only for an embedded store: with a URL, use "
                     "the server's flags, such as --auto-compaction-retention"
@@ -109,16 +112,18 @@ async def open_store(
 
 async def _start_embedded_store(
     data_dir: str | os.PathLike[str] | None,
-    replicas: int,
+    replicas: int | None,
     etcd_listen: tuple[str, int] | None,
     keep_revisions: int | None,
     parts: AsyncExitStack,
 ) -> EmbeddedStore:
     if keep_revisions is not None and (type(keep_revisions) is not int or keep_revisions < 1):
         raise ValueError(f"keep_revisions is a positive number of revisions or None, not {keep_revisions!r}")
-    config = StoreConfig(replicas=replicas)
     require_address("etcd_listen", etcd_listen)
     path = None if data_dir is None else pin_path("data_dir", data_dir)
+    if replicas is None:
+        replicas = 1 if path is None else member_count.read_member_count(path, 1)
+    config = StoreConfig(replicas=replicas)
     clock = StallTolerantClock(SystemClock())
     system = ActorSystem(clock=clock)
     parts.callback(_raise_failure, system)

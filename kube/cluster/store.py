@@ -4,6 +4,8 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
+from msgspec.structs import force_setattr
+
 from kube.actors.embedded_store import connect_to_etcd, create_store, serve_etcd_api
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
@@ -19,6 +21,14 @@ if TYPE_CHECKING:
     from kube.cluster.ownership import directory as directories
 else:
     directories = LazyModule("kube.cluster.ownership.directory")
+
+
+def adopt_stored_replicas(config: ClusterConfig) -> None:
+    """Completes a new configuration that was given no ``replicas``."""
+    if config.data_dir is not None and config.store is None:
+        from kube.store.wal.member_count import read_member_count  # noqa: PLC0415  # lazy import: most clusters are in memory
+
+        force_setattr(config, "replicas", read_member_count(Path(config.data_dir), config.replicas))
 
 
 class ClusterStore:

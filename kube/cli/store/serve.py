@@ -22,10 +22,8 @@ from kube.cli.store.api import add_etcd_api_options
 )
 @click.option(
     "--replicas",
-    default="1",
-    show_default=True,
     type=click.Choice(["1", "3", "5"]),
-    help="The number of Raft members, all in this process.",
+    help="The number of Raft members, all in this process.  [default: as in --data-dir, or 1]",
 )
 @add_etcd_api_options
 def serve(log_level: str, **flags: Any) -> None:

@@ -20,10 +20,14 @@ from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
 from kube.store.wal.directory import StoreDirectory, open_store
 from kube.store.wal.disk import DataDirectoryError
+from kube.store.wal.member_count import read_member_count
 
 
 async def serve_store(flags: dict[str, Any]) -> None:
     """Runs until the process is signalled to stop. Raises CommandError."""
+    if flags["replicas"] is None:
+        count = 1 if flags["data_dir"] is None else read_member_count(flags["data_dir"], 1)
+        flags = {**flags, "replicas": str(count)}
     api = EtcdApiServer(flags)
     config = StoreConfig(replicas=int(flags["replicas"]), **api.limits)
     stopped = asyncio.Event()

@@ -41,6 +41,7 @@ from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cluster.names import NamedCluster, reserve_cluster_name
 
 REPLICAS: Final = (1, 3, 5)
+_DEFAULT_REPLICAS: Final = 3
 GROUPS: Final = {
     "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
     "Running an application": ("--filename", "--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
@@ -72,10 +73,8 @@ GROUPS: Final = {
 )
 @click.option(
     "--replicas",
-    default="3",
-    show_default=True,
     type=click.Choice([str(count) for count in REPLICAS]),
-    help="The number of members of the Raft store, all in this process.",
+    help="The number of members of the Raft store, all in this process.  [default: as in --data-dir, or 3]",
 )
 @click.option(
     "--store",
@@ -237,7 +236,7 @@ GROUPS: Final = {
 @log_level_option
 def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     nodes: int | dict[str, int],
-    replicas: str,
+    replicas: str | None,
     store: str | None,
     store_cafile: str,
     store_certfile: str,
@@ -274,7 +273,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         return
     settings: dict[str, Any] = {
         "nodes": nodes,
-        "replicas": int(replicas),
+        "replicas": _choose_replicas(replicas, data_dir),
         "listen": (host, port),
         "dns_upstreams": dns_upstreams or None,
         "image_dir": image_directory(),
@@ -284,7 +283,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     if service_cluster_ip_range is not None:
         settings["service_cluster_ip_range"] = service_cluster_ip_range
     if store is not None:
-        if click.get_current_context().get_parameter_source("replicas") is not ParameterSource.DEFAULT:
+        if replicas is not None:
             raise click.UsageError("--replicas is for a store in this process: leave it out with --store")
         if etcd_port is not None:
             raise click.UsageError(
@@ -459,6 +458,14 @@ def _load_simulation(file: Path) -> Any:
         return ClusterScript.read(file)
     except (ConfigFileError, OSError) as error:
         raise CommandError(str(error)) from None
+
+
+def _choose_replicas(given: str | None, data_dir: Path | None) -> int:
+    if given is not None or data_dir is None:
+        return int(given or _DEFAULT_REPLICAS)
+    from kube.store.wal.member_count import read_member_count  # noqa: PLC0415  # lazy import: keeps --help fast
+
+    return read_member_count(data_dir.expanduser(), _DEFAULT_REPLICAS)
 
 
 def _parse_store_url(url: str, **files: str) -> Any:
