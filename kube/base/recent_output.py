@@ -1,4 +1,4 @@
-"""Keeps the last lines of pods' programs while a test runs. Its clusters may have stopped before it fails."""
+"""Keeps the last lines of pods' programs, and unused faults, for the report of a test, whose clusters may stop first."""
 
 import threading
 from collections import deque
@@ -12,6 +12,7 @@ _MAX_CONTAINERS: Final = 12
 
 class RecentOutput:
     def __init__(self) -> None:
+        self.unused_faults: list[str] = []
         self._lines: dict[str, deque[bytes]] = {}
         self._lock = threading.Lock()
 

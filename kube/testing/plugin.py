@@ -223,6 +223,9 @@ def pytest_runtest_protocol() -> Generator[None, object, object]:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
+    if result.when == "teardown" and RECORDERS and RECORDERS[-1].unused_faults:
+        # Further attributes of a report reach the main process of pytest-xdist.
+        vars(result)["kube_unused_faults"] = RECORDERS[-1].unused_faults
     if result.failed and result.when != "teardown":
         for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
             if name != "kube_kubeconfig" or name in getattr(item, "fixturenames", ()):
@@ -234,3 +237,15 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         if RECORDERS and (text := RECORDERS[-1].format()):
             result.sections.append(("Last lines of the pods' programs", text))
     return result
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """These lines are not warnings, which many projects turn into errors. A test may expect that nothing matches."""
+    lines = {
+        f"kube-actors: {message} (in {report.nodeid.partition('[')[0]})"
+        for reports in terminalreporter.stats.values()
+        for report in reports
+        for message in getattr(report, "kube_unused_faults", ())
+    }
+    for line in sorted(lines):
+        terminalreporter.write_line(line)

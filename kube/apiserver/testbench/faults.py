@@ -7,6 +7,8 @@ from itertools import count
 from math import inf
 from typing import Any, Protocol, Self, TypeVar, Unpack, cast
 
+import msgspec
+
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
@@ -15,6 +17,8 @@ from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, p
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_timer_scheduler
 from kube.base.durations import Span, parse_positive_duration, to_whole_seconds
+from kube.base.logging import USER, get_logger
+from kube.base.recent_output import RECORDERS
 from kube.client.interface import WatchSink
 
 T = TypeVar("T")
@@ -25,12 +29,14 @@ class Rule:
     requests and watches that it has affected.
     """
 
-    def __init__(self, id_: int, spec: RuleSpec, removed: Callable[[int], None]) -> None:
+    def __init__(self, id_: int, spec: RuleSpec, removed: Callable[[int], None], sides: str = "") -> None:
         self.id = id_
         self.spec = spec
         self.hits = 0
         """The number of requests and watches that the rule has affected. For a fault between pods, it grows with each affected packet."""
         self._removed = removed
+        self._sides = sides
+        self._is_reported = False
         self._seen = 0
         self._rng = SeededRandom(spec.seed)
         self._delayed_watches: dict[DelayedWatch, None] = {}
@@ -46,11 +52,33 @@ class Rule:
         return f"<rule {self.id}: {self.spec.action}, {self.hits} hits>"
 
     def remove(self) -> None:
-        """Deactivates the fault. Watch events that it delayed are delivered immediately. Idempotent."""
+        """Deactivates the fault. Watch events that it delayed are delivered immediately. Idempotent.
+
+        Logs a warning if the fault has affected nothing.
+        """
         self._removed(self.id)
+        self.report_if_unused()
         self._seconds = 0.0
         for late in tuple(self._delayed_watches):
             late.forward_due_events(everything=True)
+
+    def report_if_unused(self) -> None:
+        if not self.hits and not self._is_reported:
+            self._is_reported = True
+            message = self.describe_lack_of_hits()
+            get_logger(USER).warning(message)
+            if RECORDERS:  # pytest hides the log of a test that passes
+                RECORDERS[-1].unused_faults.append(message)
+
+    def describe_lack_of_hits(self) -> str:
+        if self._sides:
+            return f"the fault {self.spec.action} {self._sides} never matched any traffic: check its sides"
+        fields = msgspec.to_builtins(self.spec)
+        words = [fields.pop("action"), *(f"{name}={value}" for name, value in fields.items())]
+        subject = f'the fault "{" ".join(words)}"'
+        if self._seen:
+            return f"{subject} affected no request, although it matched {self._seen}: check its nth or share"
+        return f"{subject} never matched a request: compare it with cluster.requests or `kube requests`"
 
     def takes(self, call: InterceptedCall) -> bool:
         """Returns whether the fault should be injected into this request, and updates the rule's request counters."""
@@ -172,7 +200,8 @@ class Faults:
             raise RuntimeError(
                 "faults between pods need a running cluster with programs: pass programs=, and use the default nodes"
             )
-        rule = Rule(next(self._ids), spec, self._remove_traffic_rule)
+        sides = f"between {first} and {second or 'all others'}"
+        rule = Rule(next(self._ids), spec, self._remove_traffic_rule, sides)
         traffic.add(rule, first, second)
         self._traffic_rules[rule.id] = rule, traffic
         return rule

@@ -60,7 +60,7 @@ def build_routes(
             remove_all(found)
         except RuntimeError as error:
             raise ApiError(409, errors.CONFLICT, str(error)) from None
-        return [_rule_to_dict(rule) for rule in found]
+        return [_removed_rule_to_dict(rule) for rule in found]
 
     async def list_requests(query: dict[str, str], _: bytes) -> object:
         user, agent, writes = parse_parameters(query, user="", agent="", writes="false")
@@ -139,6 +139,13 @@ def _escape_surrogates(request: LoggedRequest) -> LoggedRequest:
 
 def _rule_to_dict(rule: Rule) -> dict[str, Any]:
     return {"id": rule.id, "hits": rule.hits, **msgspec.to_builtins(rule.spec)}
+
+
+def _removed_rule_to_dict(rule: Rule) -> dict[str, Any]:
+    fields = _rule_to_dict(rule)
+    if not rule.hits:
+        fields["warning"] = rule.describe_lack_of_hits()
+    return fields
 
 
 async def serve_testbench_routes(
