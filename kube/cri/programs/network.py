@@ -170,6 +170,9 @@ class PodNetwork:
     async def open_peer_directory(self, pod: ProgramPod) -> PeerDirectory:  # noqa: ARG002  # for subclasses
         return PeerDirectory()
 
+    def prepare_for_process(self, pod: ProgramPod, *, is_exec: bool) -> None:
+        """Called when a process has got its addresses, and is about to start."""
+
     async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:
         """Waits briefly for Services that may be in the same manifests as a new pod."""
 

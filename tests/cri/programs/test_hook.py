@@ -21,6 +21,7 @@ from tests.cri.programs.workloads import (
     greet_and_echo,
     wait_for_message,
 )
+from tests.platforms import needs
 
 pytestmark = [pytest.mark.long, pytest.mark.asyncio(loop_scope="module")]
 
@@ -200,6 +201,37 @@ async def test_a_server_of_the_host_keeps_its_port_and_stays_at_localhost(cluste
         assert await run(cluster, code) == str(port)
         await run(cluster, f"assert fails(ConnectionRefusedError, ask, 'client', {port}, 1)")
     assert not await cluster.client.list("events", field_selector="reason=PortInUse")
+
+
+@pytest.mark.parametrize("image", ["python", "off"])
+async def test_the_port_in_a_services_variable_works_with_localhost(cluster, image):
+    await cluster.client.apply(build_pod(f"local-{image}", image=image))
+    code = """
+        for host in ("localhost", "127.0.0.1", os.environ["WEB_SERVICE_HOST"]):
+            assert ask(host, os.environ["WEB_SERVICE_PORT"]) == "web"
+    """
+    await run(cluster, code, f"local-{image}")
+
+
+@needs.proc
+async def test_without_the_hook_a_connection_to_a_service_without_pods_is_refused(cluster):
+    code = """address = os.environ["EMPTY_SERVICE_HOST"], int(os.environ["EMPTY_SERVICE_PORT"])
+assert fails(ConnectionRefusedError, socket.create_connection, address)"""
+    command = build_command(PRELUDE + code)
+    await cluster.client.apply(
+        build_pod("waiter", image="off", command=command, spec={"restartPolicy": "Never"})
+    )
+    await cluster.client.wait_for("pod/waiter", "Succeeded", timeout=SECONDS)
+
+
+@needs.proc
+async def test_a_script_that_resolves_the_pods_name_is_announced(cluster, tmp_path):
+    script = tmp_path / "init.sh"
+    script.write_text('#!/bin/sh\nfind_ip() { getent hosts "$HOSTNAME"; }\n')
+    script.chmod(0o755)
+    pod = build_pod("script", image="python", command=[str(script)], spec={"restartPolicy": "Never"})
+    await cluster.client.apply(pod)
+    await wait_for_message(cluster.client, "script", "init.sh looks up the pod's own host name")
 
 
 async def test_a_port_that_the_kernel_chose_is_reached_at_the_pods_ip(cluster):

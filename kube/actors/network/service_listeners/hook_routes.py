@@ -8,7 +8,6 @@ from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
 from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
-from kube.actors.network.service_listeners.variables import to_service_port
 from kube.actors.network.service_listeners.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.api.validation.checks import parse_ip
@@ -129,7 +128,6 @@ class HookRoutes:
         listener = self._listeners.by_address.get((LOOPBACK, port))
         if listener is not None and Peer.from_program(pod) in listener.clients:
             return listener.key.port
-        port = to_service_port(self._listeners, pod, port)
         for each in (pod, *self._view.programs_by_ip.get(name, ())):
             port = to_pod_port(each, port)
         return port

@@ -2,22 +2,20 @@
 
 import errno
 import random
-import socket
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from kube.actors.network.service_listeners.sockets import ListenerSocket
 from kube.actors.network.service_listeners.view import HOST_PROGRAM, ClusterView, Peer
 from kube.actors.network.service_routes import get_service_key
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.process.descriptors import require_free_descriptor
-from kube.base.reserve_guard import GuardedListener
 from kube.cri.programs.network import Address
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES
 from kube.proxy.userspace.balancer import EndpointBalancer
-from kube.proxy.userspace.tcp import BACKLOG, ForwardedConnection, TcpAcceptor
+from kube.proxy.userspace.tcp import ForwardedConnection
 
 MAX_ORPHANS: Final = 32
 """How many listeners of deleted Services stay open for pods that have looked them up, in case they return."""
@@ -39,15 +37,24 @@ class ListenerKey(NamedTuple):
 
 
 class Listener:
-    """It listens at once, so that no cancellation can leave it half open."""
+    """Raises OSError."""
 
     def __init__(
         self, key: ListenerKey, address: Address, forward: Forward, rng: random.Random, tasks: TaskOwner
     ) -> None:
-        require_free_descriptor()
-        self._socket = GuardedListener(socket.create_server(address, backlog=BACKLOG))
+        ip, port = address
+        # A program may combine the port in a Service's variables with localhost.
+        ips = (LOOPBACK, ip) if key.alias_ip and not port else (ip,)
+        self.sockets: list[ListenerSocket] = []
+        try:
+            for each in ips:
+                self.sockets.append(ListenerSocket((each, port), partial(forward, self), tasks))
+                port = self.sockets[0].address[1]
+        except OSError:
+            self.close()
+            raise
         self.key = key
-        self.address: Address = self._socket.getsockname()
+        self.address: Address = ip, port
         self.balancer = EndpointBalancer(rng)
         self.clients: frozenset[Peer] = frozenset()
         """The clients that were given the address."""
@@ -56,14 +63,12 @@ class Listener:
         """Whether a lookup or a connection has waited for its endpoints."""
         self.is_pinned = False
         """Whether a pod got the address at its start, and so can't look it up again."""
-        self._acceptor = TcpAcceptor(partial(forward, self), tasks)
-        self._starting = tasks.start(self._acceptor.start_accepting(self._socket), name="listen")
+        self.holds_until = 0.0
+        """The loop's time from which it may refuse connections, or 0 if no process has started with its address."""
 
     def close(self) -> None:
-        self._starting.cancel()
-        self._acceptor.close()
-        if not self._acceptor.owns_socket:
-            self._socket.close()
+        while self.sockets:
+            self.sockets.pop().close()
 
 
 class Listeners:
@@ -91,15 +96,21 @@ class Listeners:
         """Opens the listener if necessary. Raises OSError."""
         listener = self.by_key.get(key)
         if listener is None:
-            listener = Listener(key, address, self._forward, self._rng, self._tasks)
+            listener = self.create_unlisted(key, address)
             self.by_key[key] = listener
-            self.by_address[listener.address] = listener
+            for each in listener.sockets:
+                self.by_address[each.address] = listener
         listener.clients |= clients
         return listener
 
+    def create_unlisted(self, key: ListenerKey, address: Address) -> Listener:
+        """The caller must close it. Raises OSError."""
+        return Listener(key, address, self._forward, self._rng, self._tasks)
+
     def close(self, key: ListenerKey) -> None:
         listener = self.by_key.pop(key)
-        del self.by_address[listener.address]
+        for each in listener.sockets:
+            del self.by_address[each.address]
         listener.close()
 
     def remove_client(self, client: Peer) -> None:

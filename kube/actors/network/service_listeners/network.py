@@ -6,9 +6,11 @@ from functools import partial
 from typing import Final
 
 from kube.actors.network.service_listeners.faults import Flow, ListenerFaults, LocalNodes
+from kube.actors.network.service_listeners.gates import ListenerGates
 from kube.actors.network.service_listeners.hook_routes import HookRoutes
-from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
+from kube.actors.network.service_listeners.listeners import Listener, ListenerKey, Listeners
 from kube.actors.network.service_listeners.lookups import Resolver
+from kube.actors.network.service_listeners.own_ports import OwnPortListeners
 from kube.actors.network.service_listeners.peers import PeerLinks
 from kube.actors.network.service_listeners.relay import Relay
 from kube.actors.network.service_listeners.variables import build_variable_key
@@ -19,6 +21,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod, Service
+from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.base.concurrency.tasks import TaskOwner
@@ -28,6 +31,7 @@ from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES
+from kube.proxy.userspace.tcp import ForwardedConnection
 
 NAME: Final = "service-routes"
 _BIND_POLL_SECONDS: Final = (0.02, 1.0)
@@ -70,10 +74,12 @@ class LoopbackServiceNetwork(PodNetwork):
         self._is_watching = False
         self._view = ClusterView(self._pods_by_ip)
         self.faults = ListenerFaults(self._view, nodes, self._list_expected_flows)
-        relay = Relay(self._view, self.faults, self.find_backend, nodes.real, system.clock)
+        self._relay = Relay(self._view, self.faults, self.find_backend, nodes.real, system.clock)
         self._listeners = Listeners(
-            self._view, relay.forward, system.rng.fork("service listeners"), self._tasks
+            self._view, self._forward, system.rng.fork("service listeners"), self._tasks
         )
+        self._own_ports = OwnPortListeners(self._fixed_ports, self._listeners.create_unlisted)
+        self._gates = ListenerGates(self._view, self._listeners, self._own_ports)
         self._resolver = Resolver(self._view, self._listeners, get_api_url)
         self._hook_routes = HookRoutes(
             self._view, self._listeners, self._resolver, self.find_backend, nodes.real
@@ -81,6 +87,10 @@ class LoopbackServiceNetwork(PodNetwork):
         self._peers = PeerLinks(
             self._view, self._listeners, self._resolver, self._fixed_ports, self.faults.check
         )
+
+    async def _forward(self, listener: Listener, connection: ForwardedConnection) -> None:
+        self._gates.update()
+        await self._relay.forward(listener, connection)
 
     # Changes
 
@@ -98,6 +108,9 @@ class LoopbackServiceNetwork(PodNetwork):
         self._view.apply(change.kind, change.old, change.new)
         if change.new is None and (change.kind is Service or change.old is None):
             self._listeners.close_orphans()
+        is_program = isinstance(change.new, Pod) and change.new.metadata.uid in self._view.started_pods
+        if is_program or change.kind in (Service, EndpointSlice) or change.old is change.new is None:
+            self._gates.invalidate()
         if self.faults.active:
             pods = (Peer.from_pod(change.new),) if isinstance(change.new, Pod) else ()
             self.faults.check(self._peers.list_direct_flows(), pods)
@@ -110,13 +123,14 @@ class LoopbackServiceNetwork(PodNetwork):
     def remove_pod(self, pod: ProgramPod) -> None:
         fixed_ports = [port for port, owner in self._fixed_ports.items() if owner is pod]
         super().remove_pod(pod)
+        self._own_ports.close_released()
         self._view.started_pods.pop(pod.uid, None)
         self._peers.remove_client(Peer.from_program(pod))
         self._listeners.remove_client(Peer.from_program(pod))
         self._listeners.close_orphans()
         if not self._tasks.closed:
             for port in fixed_ports:
-                self._peers.take_back_port(port)
+                self._take_back_port(port)
 
     # Addresses
 
@@ -130,7 +144,9 @@ class LoopbackServiceNetwork(PodNetwork):
                 return LOOPBACK, self._ensure_host_port(pod, port)
         self.ensure_watching()
         await self._view.wait_until_synced()
-        return await self._resolver.resolve(pod, name, port)
+        address = await self._resolver.resolve(pod, name, port)
+        self._gates.update()
+        return address
 
     def link_service(self, pod: ProgramPod, service: Service, port: int) -> Address:
         self.ensure_watching()
@@ -182,7 +198,9 @@ class LoopbackServiceNetwork(PodNetwork):
         return self._hook_routes.is_cluster_ip(host)
 
     async def route_connection(self, pod: ProgramPod, target: str, port: int) -> Address | None:
-        return await self._hook_routes.route(pod, target, port)
+        address = await self._hook_routes.route(pod, target, port)
+        self._gates.update()
+        return address
 
     def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:
         return self._peers.relay_direct_link(pod, ip, port)
@@ -192,7 +210,9 @@ class LoopbackServiceNetwork(PodNetwork):
 
     async def would_reset(self, address: Address) -> bool:
         listener = self._listeners.by_address.get(address)
-        return listener is not None and not await self._hook_routes.has_server(listener.key)
+        has_server = listener is None or await self._hook_routes.has_server(listener.key)
+        self._gates.update()
+        return not has_server
 
     def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:
         return self._hook_routes.find_missed_service(pod, host, port)
@@ -205,6 +225,9 @@ class LoopbackServiceNetwork(PodNetwork):
         await self._view.wait_for_expected_services()
         return self._peers.open_directory(pod)
 
+    def prepare_for_process(self, pod: ProgramPod, *, is_exec: bool) -> None:
+        self._gates.add_process(pod, is_exec=is_exec)
+
     async def wait_for_new_names(self, pod: ProgramPod, names: Collection[str]) -> None:
         await self._resolver.wait_for_new_names(pod, names)
 
@@ -214,28 +237,36 @@ class LoopbackServiceNetwork(PodNetwork):
     def reserve_fixed_port(self, pod: ProgramPod, port: int) -> bool:
         if self._fixed_ports.get(port, pod) is not pod:
             return False
+        self._own_ports.close_released()
         ips = self._peers.hand_over_port(pod, port)
         if LOOPBACK in ips:
             self._fixed_ports[port] = pod
         if not super().reserve_fixed_port(pod, port):
-            self._peers.take_back_port(port)
+            self._take_back_port(port)
             return False
         if ips - {LOOPBACK}:
             self._tasks.start(self._take_back_port_once_bound(pod, port), name="take back port")
         self.faults.check(self._peers.list_direct_flows())
         return True
 
+    def _take_back_port(self, port: int) -> None:
+        self._peers.take_back_port(port)
+        self._gates.invalidate()
+        self._gates.update()
+
     async def _take_back_port_once_bound(self, pod: ProgramPod, port: int) -> None:
         """A server on 0.0.0.0 needs the port on all addresses. One on 127.0.0.1 needs listeners on the others."""
         pause, max_pause = _BIND_POLL_SECONDS
         while not pod.is_removed:
             if await self.find_backend(pod, port):
-                self._peers.take_back_port(port)
+                self._take_back_port(port)
                 return
             await asyncio.sleep(pause)
             pause = min(pause * 1.05, max_pause)
 
     async def aclose(self) -> None:
+        self._gates.close()
+        self._own_ports.close()
         for key in tuple(self._listeners.by_key):
             self._listeners.close(key)
         self._view.changes.close()

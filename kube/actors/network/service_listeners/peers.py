@@ -11,10 +11,9 @@ from kube.actors.network.service_listeners.listeners import ListenerKey, Listene
 from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
 from kube.actors.network.service_listeners.variables import list_variable_listeners, to_service_port
 from kube.actors.network.service_listeners.view import ClusterView, Peer
-from kube.actors.network.service_routes import DOMAIN
 from kube.api.types.core_v1 import ServicePort
 from kube.cri.programs.listeners import can_list_listeners
-from kube.cri.programs.network import Address, find_target_ports
+from kube.cri.programs.network import Address
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK, has_listener
 from kube.cri.programs.running import ProgramPod
@@ -183,13 +182,9 @@ class PeerLinks:
 
     def _is_served_at_own_port(self, name: str, port: int, pod: ProgramPod | None) -> bool:
         """Returns whether the name's ``port`` leads to the same port of the pod."""
-        service = self._view.routes.find_service(name)
-        if service is None or pod is None or pod.spec is None:
+        if pod is None or pod.spec is None:
             return False
-        hostnames = name.removesuffix(f".svc.{DOMAIN}").split(".")[:-2]
-        if hostnames and hostnames != [pod.spec.spec.hostname]:
-            return False
-        return find_target_ports(service, pod.spec).get(port) == port
+        return self._view.find_target_port(name, port, pod.spec) == port
 
 
 def _may_be_target_port(port: ServicePort) -> bool:

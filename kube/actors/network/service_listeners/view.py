@@ -5,9 +5,10 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from kube.actors.network.route_waits import RouteChanges
-from kube.actors.network.service_routes import ServiceRoutes
+from kube.actors.network.service_routes import DOMAIN, ServiceRoutes
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
+from kube.cri.programs.network import find_target_ports
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES
 
@@ -130,6 +131,14 @@ class ClusterView:
                 if each.node_port == port and each.protocol == "TCP":
                     return service, each.port
         return None, port
+
+    def find_target_port(self, name: str, port: int, pod: Pod) -> int | None:
+        """Returns the pod's port to which a name's ``port`` leads when the pod is ready, if any."""
+        service = self.routes.find_service(name)
+        hostnames = name.removesuffix(f".svc.{DOMAIN}").split(".")[:-2]
+        if service is None or (hostnames and hostnames != [pod.spec.hostname]):
+            return None
+        return find_target_ports(service, pod).get(port)
 
     def has_ip(self, ip: str) -> bool:
         return ip in self.programs_by_ip or bool(self.routes.index.reverse_lookup(ip))

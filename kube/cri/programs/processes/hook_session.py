@@ -73,8 +73,9 @@ class HookSession:
 
     async def _route_on_host(self, host: str, port: int) -> Address | None:
         network, pod = self._network, self._pod
-        if network.is_own_listener((host, port)) and not (host == LOOPBACK and port in pod.host_ports):
-            return None if await network.would_reset((host, port)) else (host, port)
+        ip = LOOPBACK if host == "localhost" else host
+        if network.is_own_listener((ip, port)) and not (ip == LOOPBACK and port in pod.host_ports):
+            return None if await network.would_reset((ip, port)) else (host, port)
         if name := network.relay_direct_link(pod, host, port) or network.find_linked_name(pod, host):
             return await network.route_connection(pod, name, port)
         own_port = network.find_own_port(pod, port)
