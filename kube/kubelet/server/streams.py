@@ -8,16 +8,18 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
-from kube.api.types.core_v1 import ContainerStatus, Pod, PodList, PodLogOptions
-from kube.apimachinery.errors import bad_request
+from kube.api.helpers.pods import is_phase_terminal
+from kube.api.types.core_v1 import ContainerState, ContainerStatus, Pod, PodList, PodLogOptions
+from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.serializer import encode
 from kube.base.on_demand import LazyModule
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run, StreamingService, Terminal
-from kube.kubelet.container import find_container_status
+from kube.kubelet.container import all_containers, find_container_status
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.node.state import NodeState
+from kube.kubelet.pods.container_status import CREATING, INITIALIZING
 
 if TYPE_CHECKING:
     from kube.kubelet.containers import logs
@@ -64,6 +66,9 @@ class KubeletServer:
         try:
             log = self._streaming.container_log(_strip_scheme(container_id))
         except RuntimeServiceError:
+            status = _find_container_status(pod, container)
+            if status is not None and status.state.waiting is not None and not options.previous:
+                raise _build_waiting_error(pod, container, status.state) from None
             raise bad_request(f"unable to retrieve container logs for {container_id}") from None
         return logs.read_log(log, options, self._node.clock.now())
 
@@ -144,6 +149,10 @@ def container_id_for_logs(pod: Pod, name: str, *, previous: bool) -> str:
     who = f"container {quote(name)} in pod {quote(pod.metadata.name)}"
     status = _find_container_status(pod, name)
     if status is None:
+        # Upstream's kubelet has a status before it starts a container. This one saves that write.
+        is_declared = any(each.name == name for each in all_containers(pod.spec))
+        if is_declared and not is_phase_terminal(pod.status.phase):
+            raise _build_waiting_error(pod, name, INITIALIZING if pod.spec.init_containers else CREATING)
         raise bad_request(f"{who} is not available")
     last, state = status.last_state.terminated, status.state
     if previous:
@@ -154,11 +163,12 @@ def container_id_for_logs(pod: Pod, name: str, *, previous: bool) -> str:
         return status.container_id
     if state.terminated is not None and state.terminated.container_id:
         return state.terminated.container_id
-    if state.terminated is not None or last is not None:
-        if last is None or not last.container_id:
-            raise bad_request(f"{who} is terminated")
+    if last is not None and last.container_id:
         return last.container_id
-    raise bad_request(f"{who} is waiting to start{_waiting_reason_suffix(status)}")
+    # Upstream also calls a waiting container terminated if its last run was lost, as each is by a restart here.
+    if state.terminated is not None or (last is not None and is_phase_terminal(pod.status.phase)):
+        raise bad_request(f"{who} is terminated")
+    raise _build_waiting_error(pod, name, state)
 
 
 def _find_container_status(pod: Pod, container: str) -> ContainerStatus | None:
@@ -167,11 +177,12 @@ def _find_container_status(pod: Pod, container: str) -> ContainerStatus | None:
     return find_container_status((*containers, *status.ephemeral_container_statuses), container)
 
 
-def _waiting_reason_suffix(status: ContainerStatus) -> str:
-    waiting = status.state.waiting
-    if waiting is None:
-        return " - no logs yet"
-    return f": {_WAITING_REASON_MESSAGES.get(waiting.reason, waiting.reason)}"
+def _build_waiting_error(pod: Pod, name: str, state: ContainerState) -> ApiError:
+    message = f"container {quote(name)} in pod {quote(pod.metadata.name)} is waiting to start"
+    if state.waiting is None:
+        return bad_request(f"{message} - no logs yet")
+    reason = state.waiting.reason
+    return bad_request(f"{message}: {_WAITING_REASON_MESSAGES.get(reason, reason)}")
 
 
 def _strip_scheme(container_id: str) -> str:

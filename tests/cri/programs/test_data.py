@@ -5,8 +5,10 @@ import errno
 import shutil
 from pathlib import Path
 
-from kube import Cluster
-from tests.cri.programs.workloads import build_pod, idle
+import pytest
+
+from kube import ApiError, Cluster
+from tests.cri.programs.workloads import build_pod, idle, wait_for_message
 from tests.store.waiting import until
 
 CLAIM = """{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
@@ -131,3 +133,15 @@ async def test_a_start_without_programs_names_each_lost_volume_and_stray_directo
     caplog.clear()
     async with Cluster(data_dir=tmp_path):
         assert "PersistentVolume" not in caplog.text
+
+
+async def test_the_log_of_a_restored_pod_without_its_volume_says_that_it_waits(tmp_path):
+    spec = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
+    settings = {"data_dir": tmp_path, "programs": {"web": idle}}
+    async with Cluster(**settings, manifests=[CLAIM, build_pod(spec=spec, volumeMounts=MOUNTS)]) as cluster:
+        await cluster.client.wait_for("pod/web")
+    (tmp_path / "nodes").rename(tmp_path / "lost")
+    async with Cluster(**settings) as cluster:
+        await wait_for_message(cluster.client, "web", "missing")
+        with pytest.raises(ApiError, match="is waiting to start: ContainerCreating"):
+            await cluster.client.logs("web")

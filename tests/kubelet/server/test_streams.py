@@ -3,12 +3,14 @@
 import pytest
 
 from kube.api.types.core_v1 import (
+    Container,
     ContainerState,
     ContainerStateRunning,
     ContainerStateTerminated,
     ContainerStateWaiting,
     ContainerStatus,
     Pod,
+    PodSpec,
     PodStatus,
 )
 from kube.apimachinery.errors import ApiError
@@ -54,6 +56,12 @@ def pod(state, last=NONE):
             False,
             'container "main" in pod "web" is waiting to start: image can\'t be pulled',
         ),
+        (
+            waiting("MissingProgram"),
+            ended(""),
+            False,
+            'container "main" in pod "web" is waiting to start: MissingProgram',
+        ),
         (NONE, NONE, False, 'container "main" in pod "web" is waiting to start - no logs yet'),
     ],
 )
@@ -63,6 +71,20 @@ def test_the_container_whose_log_is_read(state, last, previous, expected):
     except ApiError as error:
         found = error.message
     assert found == expected
+
+
+@pytest.mark.parametrize(
+    ("init", "phase", "expected"),
+    [
+        ((), "Pending", "is waiting to start: ContainerCreating"),
+        ((Container(name="init"),), "Pending", "is waiting to start: PodInitializing"),
+        ((), "Failed", "is not available"),
+    ],
+)
+def test_a_container_waits_before_its_first_status_unless_the_pod_was_rejected(init, phase, expected):
+    spec = PodSpec(containers=(Container(name="main"),), init_containers=init)
+    with pytest.raises(ApiError, match=expected):
+        container_id_for_logs(Pod(spec=spec, status=PodStatus(phase=phase)), "main", previous=False)
 
 
 def test_a_container_without_status():
