@@ -8,6 +8,7 @@ import builtins
 import inspect
 import os
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from glob import glob
@@ -200,6 +201,18 @@ def _parse_manifest(
 ) -> Iterator[ManifestItem]:
     if len(text) > _LARGE_FILE_BYTES and _is_other_data(text):
         raise bad_request(f"{name} is not a Kubernetes manifest: move it, or name only the manifests")
+    try:
+        yield from _parse_documents(text, name, repeated)
+    except ApiError:
+        if not name.endswith(".py"):
+            raise
+        raise bad_request(
+            f"{name} is a Python file, not a manifest: write the CRDs of its classes to a file with "
+            f"`kube crd {shlex.quote(name)} > crds.yaml`, and pass that file"
+        ) from None
+
+
+def _parse_documents(text: str | bytes, name: str, repeated: list[str] | None) -> Iterator[ManifestItem]:
     is_empty = True
     try:
         for document in parse_manifest_documents(text, repeated):

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 import kube
-from kube import Cluster
+from kube import ApiError, Cluster
 from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
@@ -16,6 +16,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
 from kube.client.kubeconfig.connection import Connection, ExecConfig
 from kube.client.kubeconfig.exec_credential import ExecPlugin
+from kube.sdk.sources import read_objects
 from tests.sdk.contract.world import manifest
 
 TEXT = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
@@ -155,3 +156,12 @@ async def test_a_dict_may_have_typed_metadata():
         assert (await cluster.client.apply(mixed))[0].metadata.name == "a"
         await cluster.client.delete(mixed)
         assert await cluster.client.get("secret/a", missing_ok=True) is None
+
+
+@pytest.mark.parametrize(
+    "text", ["import kube\n", "class Site(CustomResource):\n    size: int\n", '"""A."""\nimport kube']
+)
+def test_a_python_file_in_place_of_a_manifest_leads_to_kube_crd(tmp_path, text):
+    (tmp_path / "sites.py").write_text(text)
+    with pytest.raises(ApiError, match=r"is a Python file.*`kube crd .*sites\.py"):
+        list(read_objects(tmp_path / "sites.py"))
