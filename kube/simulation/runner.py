@@ -43,23 +43,31 @@ def run(
     return run_strictly(main, loop) if patch else run_on_loop(main, loop)
 
 
-def create_loop(seed: int, *, patch: object, fresh_modules: Sequence[str]) -> VirtualTimeLoop:
+def create_loop(
+    seed: int, *, patch: object, fresh_modules: Sequence[str], checked_modules: Sequence[str] = ()
+) -> VirtualTimeLoop:
     if not isinstance(patch, bool):
         raise TypeError(f"patch is True or False, not {patch!r}")
-    if isinstance(fresh_modules, str):
-        raise TypeError(f"fresh_modules is a list of names: write [{fresh_modules!r}]")
+    _check_module_names("fresh_modules", fresh_modules, patch=patch)
+    _check_module_names("checked_modules", checked_modules, patch=patch)
     for name in fresh_modules:
-        if not patch:
-            raise ValueError("fresh_modules has no effect without patch=True")
         if name == "kube" or name in sys.stdlib_module_names:
             raise ValueError(
                 f"fresh_modules can't have {name}: containers share kube and the standard library"
             )
-        if not str(name).isidentifier() or find_spec(name) is None:
+    return patched.PatchedLoop(seed, fresh_modules, checked_modules) if patch else VirtualTimeLoop()
+
+
+def _check_module_names(argument: str, names: Sequence[str], *, patch: bool) -> None:
+    if isinstance(names, str):
+        raise TypeError(f"{argument} is a list of names: write [{names!r}]")
+    for name in names:
+        if not patch:
+            raise ValueError(f"{argument} has no effect without patch=True")
+        if not str(name).isidentifier() or (name not in sys.modules and find_spec(name) is None):
             raise ValueError(
-                f"fresh_modules takes the names of installed top-level modules, and {name!r} is not one"
+                f"{argument} takes the names of installed top-level modules, and {name!r} is not one"
             )
-    return patched.PatchedLoop(seed, fresh_modules) if patch else VirtualTimeLoop()
 
 
 def run_strictly(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:

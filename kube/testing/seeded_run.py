@@ -42,6 +42,7 @@ class SeededRun:
         start_delay: Span = 1.0,
         patch: bool = True,
         fresh_modules: Sequence[str] = (),
+        checked_modules: Sequence[str] = (),
         **settings: Any,
     ) -> None:
         self.report = ""
@@ -50,7 +51,9 @@ class SeededRun:
         """Lines for pytest's summary."""
         self.is_invalid = False
         """Whether the simulation has failed the run, whatever the test itself did."""
-        self._create_loop = partial(create_loop, seed, patch=patch, fresh_modules=fresh_modules)
+        self._create_loop = partial(
+            create_loop, seed, patch=patch, fresh_modules=fresh_modules, checked_modules=checked_modules
+        )
         self._seed = seed
         self._is_verbose = is_verbose
         self._timeout = parse_positive_duration(timeout, "the timeout of kube_simulation")

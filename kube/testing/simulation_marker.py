@@ -34,7 +34,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', start_delay=1, patch=True, fresh_modules=(), **settings): run an async test on virtual time, once for "
+        f"{_MARKER}(seeds={_DEFAULT_SEEDS}, timeout='1h', start_delay=1, patch=True, fresh_modules=(), "
+        "checked_modules=(), **settings): run an async test on virtual time, once for "
         "each seed. Its fixture kube_cluster is a Cluster with these settings",
     )
 

@@ -22,6 +22,10 @@ LIMITS = {"orders": 1}
 async def main(pod):
     await asyncio.Event().wait()
 """
+SHARED_TICKETS = (
+    'containers share any global state of tickets. Pass fresh_modules=["tickets"]. '
+    'If sharing is harmless, pass checked_modules=["tickets"].'
+)
 POOL = """
 import functools, socket
 @functools.cache
@@ -61,7 +65,7 @@ def run_shop(tmp_path, monkeypatch):
 
 
 @pytest.mark.long
-def test_a_known_library_is_named_from_its_second_container_until_it_is_fresh(run_shop):
+def test_a_library_is_named_from_its_second_container_until_it_is_fresh(run_shop):
     source = "def count():\n    from prometheus_client import Counter\ncount()"
     assert run_shop(source, "a") == []
     (note,) = run_shop(source, "a", fresh_modules=["tickets"])
@@ -84,33 +88,66 @@ def test_yaml_is_named_only_if_the_code_uses_custom_tags(run_shop, source, is_na
 def test_coroutine_functions_that_share_a_library_are_referred_to_module_name(run_shop, tmp_path):
     source = "import prometheus_client"
     (tmp_path / "noted_shop.py").write_text(source + MAIN)
-    (note,) = run_shop(source, programs={"web": importlib.import_module("noted_shop").main})
+    programs = {"web": importlib.import_module("noted_shop").main}
+    (note,) = run_shop(source, programs=programs, fresh_modules=["prometheus_client"])
     assert "Run them as module:name" in note
 
 
 def test_an_import_that_fails_only_in_a_later_container_names_the_argument_that_helps(run_shop):
     source = "import tickets; tickets.take()"
-    (note,) = run_shop(source)
+    note, _ = run_shop(source)
+    assert "raised IndexError in another" in note
     assert 'fresh_modules=["tickets"]' in note
     assert run_shop(source, fresh_modules=["tickets"]) == []
 
 
-def test_a_known_library_that_fails_the_second_import_is_named(run_shop, monkeypatch):
-    monkeypatch.setitem(shared_libraries._SEPARABLE, "tickets", "stock")
-    notes = run_shop("import tickets; tickets.take()")
-    assert notes == ['containers share the stock of tickets. Pass fresh_modules=["tickets"].']
+def test_one_line_names_the_libraries_that_are_not_known_to_be_safe(run_shop):
+    source = "import json, aiohttp, kube, tickets, structlog\ndef unused(): import missing"
+    (note,) = run_shop(source)
+    assert 'of structlog, tickets. Pass fresh_modules=["structlog", "tickets"].' in note
+    (note,) = run_shop(source, checked_modules=["structlog"])
+    assert 'of tickets. Pass fresh_modules=["tickets"].' in note
+    assert 'checked_modules=["structlog", "tickets"]' in note
+    assert run_shop(source, checked_modules=["structlog"], fresh_modules=["tickets"]) == []
+
+
+def test_a_compiled_library_is_named_but_not_suggested_as_fresh(run_shop):
+    (note,) = run_shop("import psutil, tickets")
+    assert 'fresh_modules=["tickets"]. Only real time separates the compiled code of psutil' in note
+    assert 'checked_modules=["psutil"]' in note
+
+
+def test_a_library_outside_of_site_packages_is_named(run_shop, tmp_path, monkeypatch):
+    monkeypatch.syspath_prepend((tmp_path / "site-packages").rename(tmp_path / "editable"))
+    assert run_shop("import tickets") == [SHARED_TICKETS]
+
+
+@pytest.mark.parametrize(("names", "message"), [("tickets", "a list of names"), (["tikets"], "is not one")])
+def test_a_mistake_in_checked_modules_is_refused(run_shop, names, message):
+    with pytest.raises((TypeError, ValueError), match=f"checked_modules .*{message}"):
+        run_shop(checked_modules=names)
+
+
+def test_a_test_whose_later_seed_adds_a_library_gets_one_line(run_shop):
+    source = "import tickets, structlog"
+    shorter, longer = run_shop(source, checked_modules=["structlog"]), run_shop(source)
+    runs = {"a[seed0]": shorter, "a[seed1]": longer, "b[seed0]": shorter}
+    reports = [SimpleNamespace(nodeid=name, kube_notes=notes) for name, notes in runs.items()]
+    lines = []
+    show_notes(SimpleNamespace(stats={"passed": reports}, write_line=lines.append))
+    assert lines == [f"kube_simulation: {longer[0]} (in a)", f"kube_simulation: {shorter[0]} (in b)"]
 
 
 def test_a_library_that_lends_a_connection_to_another_container_is_named(run_shop, tmp_path):
     (tmp_path / "site-packages/tickets.py").write_text(POOL)
     source = "import tickets; tickets.take()"
-    (note,) = run_shop(source)
+    (note,) = run_shop(source, checked_modules=["tickets"])
     assert 'add "tickets" to fresh_modules' in note
     assert run_shop(source, fresh_modules=["tickets"]) == []
 
 
-def test_an_import_that_always_fails_blames_no_library(run_shop):
-    assert run_shop("import tickets; tickets.take(); tickets.take()") == []
+def test_an_import_that_always_fails_names_the_library_without_blaming_it(run_shop):
+    assert run_shop("import tickets; tickets.take(); tickets.take()") == [SHARED_TICKETS]
 
 
 @pytest.mark.parametrize(
@@ -128,7 +165,9 @@ def test_a_patch_of_a_fixture_is_named(run_shop, monkeypatch):
 
 
 def test_a_patch_that_reaches_the_containers_is_not_named(run_shop):
-    assert run_shop("import tickets", during=lambda: mock.patch("noted_shop.tickets.left", [])) == []
+    assert run_shop("import tickets", during=lambda: mock.patch("noted_shop.tickets.left", [])) == [
+        SHARED_TICKETS
+    ]
 
 
 def test_the_workers_and_time_zone_of_two_pods_are_named_once(run_shop):

@@ -75,12 +75,15 @@ class _Waiter:
 
 
 class PatchedLoop(VirtualTimeLoop):
-    def __init__(self, seed: int, fresh_modules: Sequence[str] = ()) -> None:
+    def __init__(
+        self, seed: int, fresh_modules: Sequence[str] = (), checked_modules: Sequence[str] = ()
+    ) -> None:
         super().__init__()
         self.cleanup = ExitStack()
         """Is closed after the last thread has ended."""
         self.scheduler = Scheduler(self.findings, lambda: self.turns)
         self._fresh_modules = fresh_modules
+        self._checked_modules = checked_modules
         self.states: dict[Process | None, ProcessState] = {}
         self.before_wait: Callable[[], None] = lambda: None
         self.unretrieved: dict[Any, None] = {}
@@ -469,7 +472,9 @@ class PatchedLoop(VirtualTimeLoop):
             return
         containers = [state.modules for state in self.states.values() if state.modules is not None]
         for note in (
-            *describe_shared_libraries(self.network.rule_usage, containers, self._fresh_modules),
+            *describe_shared_libraries(
+                self.network.rule_usage, containers, self._fresh_modules, self._checked_modules
+            ),
             *describe_missed_patches(self.settings.mock_targets, containers),
         ):
             self.findings.note(note)

@@ -1,4 +1,4 @@
-"""Names the libraries whose state containers have shared, although each process would have its own."""
+"""Names the libraries that containers have shared, unless they are known to be safe."""
 
 import ast
 import inspect
@@ -21,20 +21,15 @@ from kube.simulation.network.rule_usage import ImportAttempt, RuleUsage
 from kube.simulation.patches.private_modules import PrivateModules
 from kube.simulation.scope import is_user_file
 
-_SEPARABLE: Final = {
-    "boto3": "credentials",
-    "django": "settings",
-    "fsspec": "configuration and memory file system",
-    "loguru": "handlers",
-    "opentelemetry": "providers",
-    "prometheus_client": "metrics",
-    "schedule": "jobs",
-    "sentry_sdk": "client",
-    "sqlmodel": "tables",
-    "structlog": "configuration",
-    "yaml": "custom tags",
-}
-"""The libraries for which ``fresh_modules`` helps, and what they keep."""
+_SAFE: Final = frozenset(
+    {
+        *("aiohttp", "fastapi", "flask", "hypercorn", "quart", "starlette", "uvicorn", "werkzeug"),
+        *("aio_pika", "aiosqlite", "asyncpg", "httpx", "nats", "redis", "requests", "websockets"),
+        *("aiofiles", "aiolimiter", "anyio", "cachetools", "msgspec", "pydantic", "pydantic_settings"),
+        *("kube", "pytest", "tenacity", "typing_extensions", "yarl"),
+    }
+)
+"""In ordinary use, these keep settings and data in objects that the application creates."""
 _STATEFUL_NAMES: Final = {
     "yaml": {
         "add_constructor",
@@ -45,6 +40,7 @@ _STATEFUL_NAMES: Final = {
     },
 }
 """These libraries count only if the code uses one of the names, because most programs leave no state in them."""
+_SEPARABLE_THOUGH_COMPILED: Final = frozenset({"yaml"})
 _INSEPARABLE: Final = {
     "fcntl": "a container that has ended keeps its file locks",
     "filelock": "a container that has ended keeps its file locks",
@@ -61,46 +57,57 @@ _IMPORTED: Final[dict[tuple[str, str], Mapping[str, str]]] = {}
 
 
 def describe_shared_libraries(
-    usage: RuleUsage, containers: Collection[PrivateModules], fresh: Sequence[str]
+    usage: RuleUsage, containers: Collection[PrivateModules], fresh: Sequence[str], checked: Sequence[str]
 ) -> Iterator[str]:
     """Yields lines for pytest's summary. Call it once, at the end of a run."""
-    known = set(sys.modules).union(fresh).intersection(_SEPARABLE | _INSEPARABLE)
     of_applications: Counter[str] = Counter()
-    for container in containers if known else ():
+    for container in containers:
         own = [each for name, each in container.modules.items() if name.partition(".")[0] not in fresh]
-        of_applications.update(_select_imported(known - container.packages.difference(fresh), own))
+        of_applications.update(_select_packages(_find_imports(own)) - container.packages.difference(fresh))
     of_functions: Counter[str] = Counter()
-    for function in usage.functions if known else ():
-        module = inspect.getmodule(function.func if isinstance(function, partial) else function)
-        if _is_user_module(module):
-            of_functions.update(_select_imported(known, [module]))
+    for function in usage.functions:
+        of_functions.update(_find_libraries_of_function(function))
     _IMPORTED.update((each.application, each.variables) for each in usage.attempts if each.error is None)
     for attempt in usage.attempts:
         if attempt.error is None or _is_io_error(attempt.error):
             continue
         package = attempt.application[1].partition(":")[0].partition(".")[0]
         library = _find_raising_library(attempt.error, {package, *fresh})
-        if library in _SEPARABLE:
+        if library is not None:
             of_applications[library] += 1  # a failed import leaves no module behind
-        elif attempt.application in _IMPORTED:
+        if attempt.application in _IMPORTED:
             yield from _describe_failed_import(attempt, library, fresh)
-    yield from _describe_known_libraries(of_applications, of_functions, fresh)
-
-
-def _describe_known_libraries(
-    of_applications: Counter[str], of_functions: Counter[str], fresh: Sequence[str]
-) -> Iterator[str]:
-    """Takes the number of containers with ``module:name``, and with a coroutine function, that use each library."""
     _USERS.update(of_applications + of_functions)
-    for name in _INSEPARABLE.keys() & (of_applications + of_functions):
-        yield (
-            f"{name} differs from real processes: {_INSEPARABLE[name]}, even with fresh_modules. "
-            "If the test depends on that, run it on real time."
-        )
-    for used, remedy in ((of_applications, "Pass"), (of_functions, "Run them as module:name, and pass")):
-        if shared := [name for name in _SEPARABLE if name in used and name not in fresh and _USERS[name] > 1]:
-            state = ", ".join(f"the {_SEPARABLE[name]} of {name}" for name in shared)
-            yield f"containers share {state}. {remedy} {_format_argument([*fresh, *shared])}."
+    yield from _describe_inseparable({*of_applications, *of_functions}.difference(checked), fresh)
+    # Coroutine functions share even the libraries in fresh_modules.
+    shared = (of_applications.keys() - fresh) | of_functions.keys()
+    unknown = shared.difference(_SAFE, sys.stdlib_module_names, checked, ["__main__"])
+    if names := {each for each in unknown if _USERS[each] > 1 and sys.modules.get(each) is not None}:
+        yield _describe_unchecked(names, fresh, checked, has_functions=not names.isdisjoint(of_functions))
+
+
+def _describe_inseparable(packages: Collection[str], fresh: Sequence[str]) -> Iterator[str]:
+    for name, difference in _INSEPARABLE.items():
+        if name.partition(".")[0] in packages and (name in sys.modules or name in fresh):
+            yield (
+                f"{name} differs from real processes: {difference}, even with fresh_modules. "
+                "If the test depends on that, run it on real time."
+            )
+
+
+def _describe_unchecked(
+    names: set[str], fresh: Sequence[str], checked: Sequence[str], *, has_functions: bool
+) -> str:
+    compiled = set(filter(_has_compiled_modules, names - _SEPARABLE_THOUGH_COMPILED))
+    sentences = [f"containers share any global state of {', '.join(sorted(names))}."]
+    if separable := names - compiled:
+        remedy = "Run them as module:name, and pass" if has_functions else "Pass"
+        sentences.append(f"{remedy} {_format_argument(separable.union(fresh))}.")
+    if compiled:
+        sentences.append(f"Only real time separates the compiled code of {', '.join(sorted(compiled))}.")
+    argument = _format_argument((compiled or names).union(checked), "checked_modules")
+    sentences.append(f"If sharing is harmless, pass {argument}.")
+    return " ".join(sentences)
 
 
 def _describe_failed_import(
@@ -120,8 +127,8 @@ def _describe_failed_import(
         yield f"{problem} They share {library}. If its state is the cause, pass {_format_argument([*fresh, library])}."
 
 
-def _format_argument(names: Iterable[str]) -> str:
-    return f"fresh_modules={json.dumps(sorted(names))}"
+def _format_argument(names: Iterable[str], keyword: str = "fresh_modules") -> str:
+    return f"{keyword}={json.dumps(sorted(names))}"
 
 
 def _is_io_error(error: BaseException | None) -> bool:
@@ -154,7 +161,15 @@ def _is_user_module(module: object) -> bool:
     return bool(file := _get_file(module)) and is_user_file(file)
 
 
-def _select_imported(libraries: set[str], modules: list[Any]) -> set[str]:
+def _find_libraries_of_function(function: object) -> set[str]:
+    """Leaves out the user's own packages, which a coroutine function shares by design."""
+    module = inspect.getmodule(function.func if isinstance(function, partial) else function)
+    names = _find_imports([module] if _is_user_module(module) else [])
+    own = {name.partition(".")[0] for name in names if _is_user_module(sys.modules.get(name))}
+    return _select_packages(names) - own
+
+
+def _find_imports(modules: list[Any]) -> set[str]:
     """Reads the source, because an import statement calls no hook if its module is loaded already."""
     names: set[str] = set()
     for module in modules:  # the list grows during the loop
@@ -162,10 +177,14 @@ def _select_imported(libraries: set[str], modules: list[Any]) -> set[str]:
             new = _list_imports(file, module.__package__) - names
             names |= new
             modules.extend(filter(_is_user_module, map(sys.modules.get, new)))
+    return names
+
+
+def _select_packages(names: Collection[str]) -> set[str]:
     packages = {name.partition(".")[0] for name in names}
     members = {name.rpartition(".")[2] for name in names}
     stateless = {library for library, stateful in _STATEFUL_NAMES.items() if stateful.isdisjoint(members)}
-    return {each for each in libraries - stateless if each.partition(".")[0] in packages}
+    return packages - stateless
 
 
 @memoize(4096, keep=True)

@@ -73,7 +73,7 @@ def run_shop(tmp_path, monkeypatch):
         (tmp_path / "own_shop.py").write_text(HEADER + source)
         (tmp_path / "site-packages/toolkit.py").write_text(HEADER + library)
         importlib.invalidate_caches()
-        seeded = SeededRun(0, is_verbose=False, **settings)
+        seeded = SeededRun(0, is_verbose=False, checked_modules=["toolkit"], **settings)
         seeded.call(test, {})
         return seeded.notes
 
