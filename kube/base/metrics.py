@@ -292,15 +292,16 @@ class Metrics:
                 for _, child in family.children():
                     child.flush()
 
-    def render(self, **common: str) -> bytes:
-        """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted.
+    def render(self, *, skip_prefix: str = "", **common: str) -> bytes:
+        """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted, and so are those
+        whose name starts with ``skip_prefix``.
 
         ``common`` are labels for every series of the counters, gauges and histograms.
         """
         self.settle()
         lines: list[str] = []
         for family in self._families.values():
-            if not family.has_series:
+            if not family.has_series or (skip_prefix and family.name.startswith(skip_prefix)):
                 continue
             lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():
@@ -315,6 +316,8 @@ class Metrics:
                 else:
                     lines.append(_format_sample(family.name, labels, child.value))
         for name, (kind, help_, names, read) in self._readings.items():
+            if skip_prefix and name.startswith(skip_prefix):
+                continue
             samples = [
                 _format_sample(name, _format_labels(names, values), *measured) for values, *measured in read()
             ]
