@@ -141,6 +141,11 @@ _METRICS: Final = make_table_printer(
 PRINTERS: Final[Printers] = {
     ("metrics.k8s.io", "NodeMetrics"): _METRICS,
     ("metrics.k8s.io", "PodMetrics"): _METRICS,
+    ("external.metrics.k8s.io", "ExternalMetricValue"): make_table_printer(
+        build_column("Name", "The name of the metric.", "metric_name"),
+        build_column("Labels", "The labels of the series.", lambda obj: format_labels(obj.metric_labels)),
+        build_column("Value", "The current value.", "value", format_="quantity"),
+    ),
     ("rbac.authorization.k8s.io", "ClusterRoleBinding"): _BINDING,
     ("rbac.authorization.k8s.io", "RoleBinding"): _BINDING,
     ("admissionregistration.k8s.io", "MutatingWebhookConfiguration"): _WEBHOOKS,

@@ -17,7 +17,7 @@ from kube.api.resources import Resource
 from kube.api.types import autoscaling_v1, autoscaling_v2, core_v1, events_v1
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.meta.v1 import ListMeta, PartialObjectMetadata, Table, TableRow
+from kube.apimachinery.meta.v1 import ListMeta, ObjectMeta, PartialObjectMetadata, Table, TableRow
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import Query, first_query_value
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
@@ -114,4 +114,5 @@ async def sort_for_table(printer: TablePrinter, result: ListResult) -> ListResul
 
 
 def partial_metadata(obj: Any, api_version: str) -> PartialObjectMetadata:
-    return PartialObjectMetadata(kind="PartialObjectMetadata", api_version=api_version, metadata=obj.metadata)
+    metadata = getattr(obj, "metadata", None) or ObjectMeta()  # the value of an external metric has none
+    return PartialObjectMetadata(kind="PartialObjectMetadata", api_version=api_version, metadata=metadata)

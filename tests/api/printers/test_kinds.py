@@ -7,7 +7,7 @@ import pytest
 
 from kube.api.printers.registry import load_printers, printer_for
 from kube.api.resources import BUILTIN, Resource, build_builtin_resource_table
-from kube.api.resources.extension import NODE_METRICS, POD_METRICS
+from kube.api.resources.extension import EXTERNAL_METRICS, NODE_METRICS, POD_METRICS
 from kube.apimachinery.time import time_from_unix_seconds
 
 NOW = 1_800_000_000.0
@@ -42,7 +42,7 @@ def test_an_empty_object_fills_every_column(resource: Resource) -> None:
 
 
 def test_every_printer_is_of_a_kind_that_exists() -> None:
-    known = {(row.group, row.kind) for row in (*BUILTIN, POD_METRICS, NODE_METRICS)} | {
+    known = {(row.group, row.kind) for row in (*BUILTIN, POD_METRICS, NODE_METRICS, EXTERNAL_METRICS)} | {
         ("autoscaling", "Scale")
     }
     assert set(load_printers()) <= known
