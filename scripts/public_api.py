@@ -37,7 +37,7 @@ INTERNAL: dict[str, set[str] | EllipsisType] = {
     "Dashboard": {"handle"},
     "Informer": {"clear_cache", "listen", "on_inbox_overflow", "queued_messages", "remove_listener", "run"},
     "Faults": {"__init__", "disturb"},
-    "Rule": {"__init__", "hold", "takes"},
+    "Rule": {"__init__", "describe_lack_of_hits", "hold", "report_if_unused", "takes"},
     "Snapshot": {"__init__"},
     "HeldLock": {"__init__", "build_release_txn"},
     "NodeInfo": {"__init__"},
@@ -64,6 +64,7 @@ INTERNAL: dict[str, set[str] | EllipsisType] = {
 }
 """The methods that only the project itself calls, by class. With ``...``, that is all but the constructor."""
 SHOWN: dict[str, set[str] | EllipsisType] = {
+    "Metrics": {"render"},
     "ActorInformer": {"add_handler", "add_index", "lister", "remove_handler", "wait_reached", "wait_synced"},
     "BlockingFaults": ...,
     "BlockingRule": ...,
@@ -103,7 +104,6 @@ OPAQUE = {
     "Clock",
     "InProcessWebhooks",
     "LoadedScenario",
-    "Metrics",
     "MutationDetector",
     "NodeColumns",
     "PodStreams",

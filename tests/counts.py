@@ -16,11 +16,12 @@ from kube.apiserver.flowcontrol.seats import PriorityLevel
 from kube.base.concurrency.timers import TimerScheduler
 from kube.client.http.transport import HTTPTransport
 from kube.cri.programs.processes.watchdog import Watchdog
+from kube.health.blocked_loop import THREAD_NAME
 from tests.store.waiting import open_descriptors
 
 _SETTLING_SECONDS = 25
 """Less than the 30 s after which asyncio abandons a TLS connection that is being closed."""
-_LOOP_POOLS = ("asyncio_", "ThreadPoolExecutor-")
+_ON_DEMAND_THREADS = (THREAD_NAME, "asyncio_", "ThreadPoolExecutor-")
 """The threads of the default executors of asyncio and uvloop, which are bounded and stay."""
 
 
@@ -73,7 +74,9 @@ _observe(Watchdog, "forget_process", lambda self, pid: _get_pids(self).discard(p
 def take_counts():
     counts = Counter(descriptor=len(open_descriptors()))
     counts.update(
-        f"thread {each.name}" for each in threading.enumerate() if not each.name.startswith(_LOOP_POOLS)
+        f"thread {each.name}"
+        for each in threading.enumerate()
+        if not each.name.startswith(_ON_DEMAND_THREADS)
     )
     for cls, list_holdings in _HOLDINGS.items():
         # Copying the references is atomic, and another thread may be adding one.

@@ -363,6 +363,18 @@ class ClusterNodes:
         found = self._nodes.get(name) or self._killed.get(name)
         return self._kwok_servers.get(name) if found is None else found.kubelet_endpoint
 
+    def warn_of_unmatched_failures(self) -> None:
+        script = self._config.script
+        for index, plan in enumerate(() if script is None else script.failures):
+            nodes = (
+                (name, self._labels.get(name) or node.config.labels) for name, node in self._nodes.items()
+            )
+            if not any(plan.matches_node(*each) for each in nodes):
+                get_logger(USER).warning(
+                    f"failures[{index}] of the simulation matches no node: check its node, zone and labels, "
+                    "unless it is for a node that is added later"
+                )
+
     def describe_failures(self) -> dict[str, str]:
         """Returns the injected failures by node. The API shows them only much later, if at all."""
         active = [] if self._failures is None else self._failures.list_failures()

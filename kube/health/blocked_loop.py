@@ -19,13 +19,13 @@ from kube.health.locations import get_package, is_installed, locate
 
 THREAD_NAME: Final = "kube blocked loop"
 _IDLE_PERIOD_SECONDS: Final = 0.5
-_SAMPLE_SECONDS: Final = 0.05
+_SAMPLE_SECONDS: Final = 0.025
 _WINDOW_SECONDS: Final = 30.0
 _BLOCKED_SECONDS: Final = 1.0
 """How long the user's code may hold the loop at once."""
 _TOTAL_BLOCKED_SECONDS: Final = 3.0
-"""How long one line may hold it within the window, in stalls of at least ``_NOTICEABLE_SECONDS``."""
-_NOTICEABLE_SECONDS: Final = 0.15
+"""How long one function may hold it within the window, in stalls of at least ``_NOTICEABLE_SECONDS``."""
+_NOTICEABLE_SECONDS: Final = 0.075
 _UNEXPLAINED_SECONDS: Final = 3.0
 _SHOWN_FRAMES: Final = 6
 _LOOP_MODULES: Final = ("asyncio.events", "asyncio.base_events", "asyncio.runners")
@@ -42,19 +42,30 @@ class Probe(NamedTuple):
     """The user's code that held the loop for longest meanwhile."""
     held: float = 0.0
 
+    @property
+    def function(self) -> str:
+        """The place without its line, which varies in a function that computes."""
+        return self.place.rpartition(":")[0]
+
+
+def _is_blocking(stalls: Collection[Probe]) -> bool:
+    seconds = [each.held for each in stalls]
+    return max(seconds, default=0.0) >= _BLOCKED_SECONDS or sum(seconds) >= _TOTAL_BLOCKED_SECONDS
+
 
 def judge_probes(probes: Collection[Probe], entry: Entry) -> None:
     if not probes:
         entry.record("not checked", "the first measurement is under way")
         return
-    stalls: dict[str, list[float]] = defaultdict(list)
+    stalls: dict[str, list[Probe]] = defaultdict(list)
     for probe in probes:
-        if probe.held >= _NOTICEABLE_SECONDS:
-            stalls[probe.place].append(probe.held)
+        if probe.place:
+            stalls[probe.function].append(probe)
     window = f"in the last {_WINDOW_SECONDS:g} s"
-    for place, seconds in stalls.items():
-        if max(seconds) >= _BLOCKED_SECONDS or sum(seconds) >= _TOTAL_BLOCKED_SECONDS:
-            entry.record("unhealthy", f"{place} has blocked it for {sum(seconds):.1f} s {window}")
+    for same in stalls.values():
+        if _is_blocking(same):
+            seconds = sum(each.held for each in same)
+            entry.record("unhealthy", f"{same[-1].place} has blocked it for {seconds:.1f} s {window}")
     delay = max(each.delay for each in probes)
     if delay < _UNEXPLAINED_SECONDS:
         entry.record("healthy", f"its longest delay {window} was {1000 * delay:.0f} ms")
@@ -104,18 +115,16 @@ class BlockedLoopReporter:
         """Counts from when the probe was ``due``, because a call that keeps the GIL delays this thread too."""
         probe = Probe(due, 0.0)
         is_published = False
-        holder, since = None, due
+        held: dict[str, float] = defaultdict(float)
+        previous = due
         while not self._responded.is_set() and not self._closed.is_set():
             now = _read_time()
             frames = self._sample_stack()
-            # Only samples within one call count, which tells a blocked loop from one that is merely busy.
-            if not frames or frames[0][0] is not holder:
-                holder = frames[0][0] if frames else None
-                since = now
-            elif now - since > probe.held and (place := locate(frames)):
-                probe = Probe(
-                    now, now - due, probe.place if probe.held >= _BLOCKED_SECONDS else place, now - since
-                )
+            sample = Probe(now, now - due, locate(frames))
+            held[sample.function] += now - previous
+            previous = now
+            if sample.place and held[sample.function] >= max(probe.held, _NOTICEABLE_SECONDS):
+                probe = sample._replace(held=held[sample.function])
                 # A check may run as soon as the loop is free, before this thread does.
                 self._publish(probe, replaces=is_published)
                 is_published = True
@@ -148,16 +157,11 @@ class BlockedLoopReporter:
         )
 
     def _log_if_blocked(self, probe: Probe, frames: list[tuple[FrameType, int]]) -> None:
-        call = f"{frames[0][0].f_code.co_filename}:{frames[0][0].f_code.co_firstlineno}"
-        if call in self._reported:
+        if probe.function in self._reported:
             return
-        entry = Entry()
-        judge_probes(
-            [each._replace(delay=0) for each in self.list_probes() if each.place == probe.place], entry
-        )
-        if entry.status != "unhealthy":
+        if not _is_blocking([each for each in self.list_probes() if each.function == probe.function]):
             return
-        self._reported.add(call)
+        self._reported.add(probe.function)
         stack = traceback.StackSummary.extract(iter(frames), limit=_SHOWN_FRAMES)
         message = (
             "This call blocks the event loop, and with it the whole cluster. Use an async library or "

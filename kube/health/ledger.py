@@ -34,7 +34,7 @@ class HealthCheck(Struct, frozen=True):
     """The evidence, the cause of the failure, or why the part could not be checked. Its wording may change."""
 
     def __str__(self) -> str:
-        return f"{self.name} is {self.status}: {self.detail}"
+        return f"[{self.status}] {self.name}: {self.detail}"
 
 
 class Health(Struct, frozen=True):

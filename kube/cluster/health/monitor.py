@@ -75,19 +75,22 @@ class HealthMonitor:
     async def check(self) -> Health:
         """Concurrent callers share one check, and a caller's timeout does not end it."""
         if self._tasks.closed:
-            return describe_stopped_cluster()
+            return build_failed_health()
         if self._running is None or self._running.done():
             self._running = self._tasks.start(self._check(), name="check")
         task = self._running
         await wait_for_task(task)
-        return describe_stopped_cluster() if task.cancelled() else task.result()
+        return build_failed_health() if task.cancelled() else task.result()
 
     async def _check(self) -> Health:
         if self._cluster is None:
-            return describe_stopped_cluster("it is still starting")
+            return build_failed_health("it is still starting")
         if self._checker is None:
             self._watch_loop(self._cluster)
-            await import_in_thread("kube.cluster.health.checker")
+            try:
+                await import_in_thread("kube.cluster.health.checker")
+            except OSError as error:  # for example, there is no free file descriptor
+                return build_failed_health(f"it can't load its health checks: {error}")
             self._checker = checker.HealthChecker(
                 self._cluster, self.evidence, self._watcher, self._tasks, started_at=self._started_at
             )
@@ -102,5 +105,5 @@ class HealthMonitor:
             self._watcher.close()
 
 
-def describe_stopped_cluster(reason: str = "it is not running") -> Health:
+def build_failed_health(reason: str = "it is not running") -> Health:
     return Health("unhealthy", (HealthCheck("components", "cluster", "unhealthy", reason),))

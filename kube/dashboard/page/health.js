@@ -14,7 +14,8 @@ function showMark(status, text, title) {
 }
 
 const drawLine = (status, ...text) => make("li", { "data-health": COLOUR_BY_STATUS[status] }, text);
-const drawCheck = ({ name, status, detail }) => drawLine(status, make("b", {}, name), ` is ${status}: ${detail}`);
+const drawCheck = ({ name, status, detail }) =>
+  drawLine(status, make("span", { className: "verdict" }, status), " ", make("b", {}, name), `: ${detail}`);
 
 function drawChecks(checks, total) {
   const lines = checks.map(drawCheck);
@@ -37,8 +38,8 @@ export function showHealth({ status, total, unhealthy, unchecked, checks }) {
 
 export function showSilence(reason) {
   const text =
-    `The cluster does not respond: ${reason}. If a call blocks its event loop, the program's log names that call. ` +
-    "If it has restarted, open its new link.";
+    `The cluster does not respond: ${reason}. The program's log says whether a call blocks its event loop, or it ` +
+    "has too many open files. If it has restarted, open its new link.";
   showMark("unhealthy", "not responding", text);
   update("#findings", [drawLine("unhealthy", text)]);
   document.querySelector("#health details").hidden = true;

@@ -273,6 +273,7 @@ async def _(_):
 row("Cluster.address", CLUSTERS)(lambda world: world.cluster.address("web", 80))
 row("Cluster.advance", CLUSTERS)(lambda world: world.cluster.advance(0.01))
 row("Cluster.settled", CLUSTERS)(lambda world: world.cluster.settled(0.01))
+row("Cluster.health", CLUSTERS)(lambda world: world.cluster.health())
 row("Cluster.snapshot", CLUSTERS)(lambda world: world.cluster.snapshot())
 row("PodProgram.address", LOCAL)(lambda world: world.pod.address("web", 80))
 
