@@ -62,6 +62,7 @@ nav:
   - docs/start/watching.md
   - docs/start/kubectl.md
   - docs/guides/dashboard.md
+  - docs/guides/health.md
   - docs/guides/why.md
   - docs/guides/tracing.md
   - docs/guides/access.md
@@ -117,6 +118,7 @@ nav:
   - docs/reference/host-resources.md
   - docs/reference/client-behaviour.md
   - docs/reference/diagnostics.md
+  - docs/reference/health-checks.md
   - docs/reference/workload-files.md
   - docs/reference/simulation-model.md
   - docs/reference/test-tools.md

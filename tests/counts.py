@@ -22,7 +22,7 @@ from tests.store.waiting import open_descriptors
 _SETTLING_SECONDS = 25
 """Less than the 30 s after which asyncio abandons a TLS connection that is being closed."""
 _ON_DEMAND_THREADS = (THREAD_NAME, "asyncio_", "ThreadPoolExecutor-")
-"""The threads of the default executors of asyncio and uvloop, which are bounded and stay."""
+"""The threads of the default executors of asyncio and uvloop, and the one that watches a stalling loop. They are bounded and stay."""
 
 
 class LeakError(AssertionError):

@@ -22,6 +22,7 @@ from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS_AGENT, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
 from kube.client.interface import Request, WatchHandle
+from kube.health.refusals import Refusals
 
 T = TypeVar("T")
 
@@ -135,6 +136,7 @@ class ApiRequestInterceptor:
 
     def __init__(self) -> None:
         self.requests = RequestLog()
+        self.refusals = Refusals()
         self.watches: dict[InterceptedWatch, None] = {}
         self.pod_traffic: Any = None
         """The ``testbench.faults.Traffic`` of a cluster that runs programs."""
@@ -154,12 +156,12 @@ class ApiRequestInterceptor:
             exchange.request.served = False
             return HttpUpgrade(_abort_connection)
         except ApiError as error:
-            self._log_unhandled_request(exchange, error.code)
+            self._log_unhandled_request(exchange, error.code, error.message)
             raise
         self._log_unhandled_request(exchange, response.status)
         return response
 
-    def _log_unhandled_request(self, exchange: RequestState, status: int) -> None:
+    def _log_unhandled_request(self, exchange: RequestState, status: int, message: str = "") -> None:
         info = exchange.info
         if not info.is_resource_request:
             for rule in rbac_rules_for_path(info.verb, info.path[:_MAX_LOGGED_LENGTH]):
@@ -175,11 +177,14 @@ class ApiRequestInterceptor:
                 name=info.name[:_MAX_LOGGED_LENGTH],
                 status=status,
             )
-            self.log(logged, is_outside=True)
+            self.log(logged, message, is_outside=True)
 
-    def log(self, request: LoggedRequest, *, is_outside: bool) -> None:
+    def log(self, request: LoggedRequest, message: str = "", *, is_outside: bool) -> None:
         if is_outside:
             self.requests.add(request)
+            if request.status >= 400 or self.refusals.streaks:
+                key = request.user, request.verb, request.resource
+                self.refusals.record_response(key, request.status, message)
         for listener in self.listeners:
             listener(request)
 
@@ -260,12 +265,14 @@ class InterceptedBackend:
     ) -> T:
         interceptor, status = self._interceptor, 0
         faults = interceptor.faults
+        message = ""
         try:
             response = await (send() if faults is None else faults.disturb(call, send, watch))
             status = 200 if call.result is None else success_status_code(call.result)
         except ApiError as error:
             status = 0 if isinstance(error, ConnectionDroppedError) else error.code
+            message = error.message
             raise
         finally:
-            interceptor.log(call.to_log_entry(status), is_outside=call.agent is not None)
+            interceptor.log(call.to_log_entry(status), message, is_outside=call.agent is not None)
         return response

@@ -165,6 +165,8 @@ class WatchStateMachine:
             remedy = _GONE_REMEDY.format(self.position or self._options.resource_version)
         elif isinstance(error, ClientClosedError):
             return
+        elif isinstance(error, ConnectionFailedError) and not error.refused:
+            remedy = "Check the server's log, and the network between it and this process"
         elif isinstance(error, UnreadableWatchError):
             remedy = "Correct or delete that object, and start a new watch"
         else:

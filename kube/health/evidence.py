@@ -9,7 +9,7 @@ from weakref import WeakKeyDictionary
 
 from kube.base.clock import Clock, LoopClock, get_underlying_clock
 from kube.base.logging import WARNING_LISTENERS
-from kube.health.ledger import RECENT_SECONDS, Ledger, shorten
+from kube.health.ledger import GRACE_SECONDS, RECENT_SECONDS, Ledger, shorten
 from kube.health.locations import describe_error
 
 _MAX_REMEMBERED: Final = 50
@@ -108,12 +108,15 @@ class LastCall:
         self.name = name
         self.error: str | None = None
         """Empty after a successful call, and None before the first one."""
+        self.seconds = 0.0
         register_part(self, clock)
 
     def check_health(self, ledger: Ledger) -> None:
         entry = ledger.open_entry("your code", self.name)
         if self.error is None:
             entry.record("not checked", "it has not been called yet")
+        elif not self.error and self.seconds >= GRACE_SECONDS:
+            entry.record("unhealthy", f"its last call held up a request for {self.seconds:.0f} s")
         else:
             entry.record_outcome(self.error, "its last call succeeded")
 

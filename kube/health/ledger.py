@@ -102,6 +102,7 @@ class WaitTracker:
 
     def __init__(self) -> None:
         self._now = 0.0
+        self._checks = 0
         self._marks: dict[Hashable, tuple[float, int]] = {}
         """For each queue: when an item was seen at its end, and the count at which that item will be done."""
         self._previous = self._marks
@@ -109,6 +110,7 @@ class WaitTracker:
     def begin_check(self, now: float) -> None:
         """Forgets the queues that the previous check did not measure."""
         self._now = now
+        self._checks += 1
         self._previous = self._marks
         self._marks = {}
 
@@ -121,6 +123,14 @@ class WaitTracker:
             mark = self._now, done + waiting
         self._marks[queue] = mark
         return self._now - mark[0]
+
+    def judge(self, queue: Hashable, entry: Entry, detail: str, *, done: int, waiting: int) -> None:
+        """``detail`` says what waits. At the first check, that may have waited for any time."""
+        seconds = self.measure(queue, done=done, waiting=waiting)
+        if seconds >= 1:
+            entry.record_trouble(f"{detail}, some for at least {seconds:.0f} s", seconds, BACKLOG_SECONDS)
+        elif waiting and self._checks == 1:
+            entry.record("not checked", f"{detail}, and only the next check can tell for how long")
 
 
 def shorten(text: str, max_bytes: int = 200) -> str:

@@ -38,7 +38,7 @@ def describe_error(error: BaseException) -> str:
     return f"{format_failure(error)} in {place}" if place else format_failure(error)
 
 
-def _locate_await(work: object) -> str:
+def locate_await(work: object) -> str:
     frames = []
     awaited: Any = work.get_coro() if isinstance(work, asyncio.Task) else work
     while (frame := getattr(awaited, "cr_frame", None)) is not None:
@@ -50,5 +50,5 @@ def _locate_await(work: object) -> str:
 def describe_wait(subject: str, work: object, seconds: float) -> str:
     """``work`` is a task, a coroutine or None."""
     text = f"{subject} has not returned after {seconds:.0f} s"
-    place = _locate_await(work)
+    place = locate_await(work)
     return f"{text}, and waits in {place}" if place else text

@@ -36,15 +36,15 @@ async def showing_tab(cluster: Cluster) -> AsyncIterator[Browser]:
     async with serving(cluster) as page, browsing() as browser:
         await browser.open(page.link)
         await click(browser, "#views button", "Control plane")
-        await browser.until(TEXT, "#findings", "No backlog or failure")
+        await browser.until(TEXT, "#evidence", "a quorum has confirmed")
         yield browser
 
 
-async def expect_finding(browser: Browser, text: str) -> None:
+async def expect_finding(browser: Browser, text: str, where: str = "#findings") -> None:
     """The page updates once a second. Counting three updates instead of seconds also works on a busy machine."""
     before = await browser.run(f"return {UPDATES}")
-    script = f"({TEXT} || {UPDATES} > {before + 3}) && document.querySelector('#findings').textContent"
-    assert text in await browser.until(script, "#findings", text)
+    script = f"({TEXT} || {UPDATES} > {before + 3}) && document.querySelector(arguments[0]).textContent"
+    assert text in await browser.until(script, where, text)
 
 
 async def read_rows(browser: Browser, table: str) -> dict[str, list[str]]:
@@ -56,7 +56,8 @@ async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> N
         store = cluster.store
         first = store.leader
         await store.stop_member(first)
-        await expect_finding(browser, f"Store member {first} is stopped. Member ")
+        await expect_finding(browser, f"member {first} is stopped")
+        await browser.until(TEXT, "#members tbody", "leader")
         second = store.leader
         members = await read_rows(browser, "members")
         assert (members[str(first)][0], members[str(second)][0]) == ("stopped", "leader")
@@ -67,13 +68,21 @@ async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> N
         await expect_finding(browser, "no quorum")
         assert await browser.run(MARKED, "store") == "failing"
 
+        await click(browser, "#views button", "Pods")
+        await browser.call("POST", "/refresh")
+        await browser.until(TEXT, "#mark", "unhealthy")
+        await click(browser, "#mark", "unhealthy")
+        await browser.until(TEXT, "#views [aria-pressed=true]", "Control plane")
+
 
 async def test_the_page_shows_a_watcher_that_stops_reading() -> None:
     async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
         async with cluster.client.watch(ConfigMap, label_selector="app=web") as watch:
             await create_maps(cluster, 2)
-            await expect_finding(browser, "A watch of configmaps by kubernetes-admin is 2 events behind")
-            assert await browser.run(MARKED, "watches") == "unready"
+            await expect_finding(
+                browser, "A watch of configmaps by kubernetes-admin is 2 events behind", "#load"
+            )
+            assert await browser.run(MARKED, "watches") == "busy"
             await browser.until(TEXT, "#watches tbody tr", "app=web")
             await anext(watch)
             await anext(watch)
@@ -90,7 +99,7 @@ async def test_the_page_shows_a_stopped_https_watcher_after_one_small_event() ->
             watcher.send_signal(signal.SIGSTOP)
             await asyncio.to_thread(os.waitid, os.P_PID, watcher.pid, os.WSTOPPED)
             await create_maps(cluster, 1)
-            await expect_finding(browser, "A watch of configmaps by stopped/1.0 is ")
+            await expect_finding(browser, "A watch of configmaps by stopped/1.0 is ", "#load")
             assert (await read_rows(browser, "watches"))["stopped/1.0 admin"][-1].endswith((" bytes", " kB"))
             watcher.send_signal(signal.SIGCONT)
             await browser.until(TEXT, "[data-stage=watches]", "0 behind")
@@ -105,8 +114,9 @@ async def test_the_page_shows_a_slow_actor() -> None:
         slow, done = cluster.system.spawn(Worker, name="mailer"), asyncio.Event()
         for _ in range(3):
             slow.tell(done)
-        await expect_finding(browser, "The actor mailer is slow")
-        await browser.until(TEXT, "#findings", "100 % busy, with 2 messages waiting")
+        await expect_finding(browser, "mailer has 2 messages waiting", "#load")
+        await browser.until(TEXT, "#actors", "100 %")
+        await browser.until("document.querySelectorAll('#charts path[d*=L]').length === 6")
         actors = await read_rows(browser, "actors")
         assert actors["mailer Worker"] == ["2 / 16", "0", "100 %", "0"]
         assert actors["idle Worker"] == ["0 / 16", "0", "0 %", "0"]
@@ -119,11 +129,11 @@ async def test_the_page_shows_a_crashing_actor_even_after_its_supervisor_gives_u
         crashing = cluster.system.spawn(Worker, name="<img src=x>")
         for _ in range(2):
             crashing.tell(ValueError(HOSTILE))
-        await expect_finding(browser, f"<img src=x> has crashed (2 restarts). ValueError: {HOSTILE}")
+        await expect_finding(browser, f"<img src=x>: it has crashed (restarts: 2): ValueError: {HOSTILE}")
         for _ in range(4):
             crashing.tell(OSError("last"))
         await crashing.wait_stopped()
-        await expect_finding(browser, "was stopped after 5 restarts. OSError: last")
+        await expect_finding(browser, "was stopped after 5 restarts: OSError: last")
         assert await browser.run("return document.querySelectorAll('script, img').length") == 2
         assert await browser.complaints() == []
 
@@ -143,4 +153,4 @@ async def test_the_page_shows_writers_that_a_backlog_throttles() -> None:
     ):
         for _ in range(100):
             tasks.start(create_pods(), name="writer")
-        await expect_finding(browser, "Writes of pods are throttled by a backlog in ")
+        await expect_finding(browser, "Writes of pods are throttled by a backlog in ", "#load")

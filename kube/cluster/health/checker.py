@@ -45,9 +45,12 @@ class HealthChecker:
                 await self._host.check(ledger)
         with _checking(ledger, "components"):
             await components.check_components(cluster, self._waits, ledger)
+            if (instance := cluster.api.loopback.instance) is not None:
+                components.check_watches(instance.backend.open_watches, self._waits, ledger)
         with _checking(ledger, "your code"):
             await components.check_application_actors(cluster.system, self._waits, ledger)
             self._evidence.check_parts(ledger)
+            cluster.api.loopback.interceptor.refusals.check_health(ledger)
             self._check_configured_functions(ledger)
         with _checking(ledger, "workloads"):
             await self._objects.check(ledger)

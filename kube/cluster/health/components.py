@@ -1,6 +1,6 @@
 """Checks the actors of the cluster and of its host program, and the watches that feed them."""
 
-from collections.abc import Iterable
+from collections.abc import Mapping
 from typing import Final
 
 from kube.actors.controller import ControllerActor
@@ -11,6 +11,7 @@ from kube.actors.runtime.system import ActorSystem, walk_subtrees
 from kube.apiserver.backend.watch import OpenWatch
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.cluster.health.interface import CheckedCluster
+from kube.dashboard.control_plane.sockets import SocketBacklog, sample_backlogs
 from kube.health.ledger import (
     BACKLOG_SECONDS,
     HUNG_SECONDS,
@@ -48,8 +49,6 @@ async def check_components(cluster: CheckedCluster, waits: WaitTracker, ledger: 
                 ("kubelet-", "store-")
             ):  # these have other entries
                 ledger.entries["components", top] = entry
-    if (instance := cluster.api.loopback.instance) is not None:
-        _check_watches(instance.backend.open_watches.items(), waits, ledger)
     for rule in cluster.list_faults():
         if rule.hits != (rule.spec.times or (1 if rule.spec.nth else None)):
             detail = f"cluster.faults injects {rule.spec.action} ({rule.hits} hits)"
@@ -88,11 +87,13 @@ def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
     else:
         entry.record("healthy", _RUNS)
         _judge_handler(cell, entry)
-    waited = waits.measure(cell, done=info.handled, waiting=info.depth)
-    if waited >= BACKLOG_SECONDS:
-        entry.record(
-            "unhealthy",
-            f"it is too slow: its mailbox holds {info.depth:,}, and the oldest message has waited at least {waited:.0f} s",
+    if info.depth:
+        waits.judge(
+            cell,
+            entry,
+            f"messages wait in its mailbox ({info.depth:,})",
+            done=info.handled,
+            waiting=info.depth,
         )
     # A small mailbox never makes a message wait long, but it refuses or drops the others.
     is_full = info.depth >= max(1, 0.9 * info.capacity)
@@ -117,17 +118,23 @@ def _judge_handler(cell: ActorCell, entry: Entry) -> None:
         )
 
 
-def _check_watches(watches: Iterable[tuple[int, OpenWatch]], waits: WaitTracker, ledger: Ledger) -> None:
+def check_watches(watches: Mapping[int, OpenWatch], waits: WaitTracker, ledger: Ledger) -> None:
     entry = ledger.open_entry("components", "watches")
-    entry.record("healthy", "no events are stuck in the server's queues")
-    for number, watch in watches:
-        if not watch.unread:
-            continue
-        unread = len(watch.unread)
-        waited = waits.measure(("watch", number), done=watch.handle.delivered - unread, waiting=unread)
-        if waited >= BACKLOG_SECONDS:
-            client = watch.user_agent or watch.user.username
-            entry.record(
-                "unhealthy",
-                f"a watch of {watch.resource.plural} by {client} has left events unread for {waited:.0f} s",
+    entry.record("healthy", "no event is known to stay unread")
+    # A browser freezes the tabs that are in the background.
+    judged = {
+        number: each
+        for number, each in watches.items()
+        if each.unread is not None and each.user_agent != "dashboard"
+    }
+    sockets = {number: SocketBacklog(*each.addresses) for number, each in judged.items() if each.addresses}
+    sample_backlogs(sockets.values())
+    for number, watch in judged.items():
+        client = watch.user_agent or watch.user.username
+        detail = f"a watch of {watch.resource.plural} by {client} leaves events unread"
+        if unread := len(watch.unread or ()):
+            waits.judge(
+                ("watch", number), entry, detail, done=watch.handle.delivered - unread, waiting=unread
             )
+        elif (socket := sockets.get(number)) is not None:
+            waits.judge(("socket", number), entry, detail, done=socket.position, waiting=socket.unread)

@@ -8,7 +8,7 @@ from typing import Any, Final
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.helpers.nodes import is_simulated
 from kube.api.helpers.pods import is_pod_ready
-from kube.api.readiness import ROLLOUT_KINDS
+from kube.api.readiness import ROLLOUT_KINDS, is_status_current
 from kube.api.types.core_v1 import Pod, Service
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import controller_of, has_condition, is_controlled_by
@@ -18,7 +18,8 @@ from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
 from kube.cluster.health import rules
 from kube.cluster.health.interface import CheckedCluster
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
-from kube.health.ledger import GRACE_SECONDS, Entry, Ledger, WaitTracker
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Entry, Ledger, WaitTracker
+from kube.health.locations import locate_await
 from kube.sdk.client import Client
 from kube.why.answer import why
 from kube.why.services import explain_service, select_pods
@@ -151,6 +152,11 @@ class _Review:
         self._now = cluster.system.clock.now()
         self._workloads = {each.metadata.uid: each for kind in _WORKLOAD_KINDS for each in objects[kind]}
         self._simulated_nodes = {each.metadata.name for each in objects["Node"] if is_simulated(each)}
+        self._tasks = cluster.machines.programs.runner.get_tasks() if cluster.config.image_rules else {}
+        self._autoscaled = {
+            (each.metadata.namespace, each.spec.scale_target_ref.name)
+            for each in objects["HorizontalPodAutoscaler"]
+        }
         self._pods_by_label: defaultdict[tuple[str, str], list[Pod]] = defaultdict(list)
 
     async def run(self) -> None:
@@ -189,7 +195,11 @@ class _Review:
             self._ledger.open_entry("nodes", f"node {name}").record_trouble(
                 "its kubelet runs, but its Node does not exist", seconds, GRACE_SECONDS
             )
-        if healthy:
+        if nodes and all(each.spec.unschedulable for each in nodes):
+            self._ledger.open_entry("nodes", "nodes").record(
+                "unhealthy", "all are cordoned, so no new pod can start"
+            )
+        elif healthy:
             self._ledger.open_entry("nodes", "nodes" if healthy == len(nodes) else "other nodes").record(
                 "healthy", f"{healthy:,} Ready, without pressure or missed heartbeats"
             )
@@ -218,10 +228,7 @@ class _Review:
             if top.metadata.deletion_timestamp:
                 entry.record("healthy", "it is being deleted")
             elif top.kind in ROLLOUT_KINDS:
-                for trouble in rules.iter_bad_conditions(top, self._now):
-                    entry.record_trouble(*trouble)
-                stalled = self._waits.measure((uid, top.metadata.resource_version), done=0, waiting=1)
-                rules.judge_rollout(top, pods[uid], stalled, entry)
+                self._check_rollout(top, pods[uid], entry)
             elif top.kind == "Pod":
                 entry.record(
                     "unhealthy" if top.status.phase == "Failed" else "healthy",
@@ -231,6 +238,15 @@ class _Review:
                 self._check_jobs(top, jobs[uid], pods[uid], entry)
             if ready := next(filter(is_pod_ready, pods[uid]), None):
                 self._check_readiness_is_evidence(ready, entry)
+
+    def _check_rollout(self, top: Any, pods: list[Pod], entry: Entry) -> None:
+        meta = top.metadata
+        for trouble in rules.iter_bad_conditions(top, self._now):
+            entry.record_trouble(*trouble)
+        stalled = self._waits.measure((meta.uid, meta.resource_version), done=0, waiting=1)
+        rules.judge_rollout(top, pods, stalled, entry)
+        if getattr(top.spec, "replicas", None) == 0 and (meta.namespace, meta.name) not in self._autoscaled:
+            entry.record("not checked", "it is scaled to zero")
 
     async def _check_pods(self, pods: list[Pod], entry: Entry) -> None:
         troubles = [
@@ -258,9 +274,11 @@ class _Review:
                         f"the container {container.name} runs nothing, because no program has the image {container.image}",
                     )
             elif not (container.readiness_probe or container.liveness_probe):
+                task = self._tasks.get(f"{pod.metadata.namespace}/{pod.metadata.name}/{container.name}")
+                activity = f"waits in {place}" if (place := locate_await(task)) else "runs"
                 entry.record(
                     "not checked",
-                    f"the container {container.name} runs, but has no readiness or liveness probe to show that it works",
+                    f"the container {container.name} {activity}, and has no probe to show that it works",
                 )
 
     def _check_jobs(self, top: Any, jobs: list[Any], pods: list[Pod], entry: Entry) -> None:
@@ -327,6 +345,13 @@ class _Review:
                 if trouble := rules.find_stuck_deletion(obj, self._now):
                     self._open_entry(obj).record_trouble(*trouble)
             elif kind not in _WORKLOAD_KINDS:
+                if isinstance(obj, CustomObject) and not is_status_current(obj):
+                    seconds = self._waits.measure(
+                        (obj.metadata.uid, obj.metadata.generation), done=0, waiting=1
+                    )
+                    self._open_entry(obj).record_trouble(
+                        "its controller has not observed its last change", seconds, HUNG_SECONDS
+                    )
                 for trouble in rules.iter_bad_conditions(obj, self._now):
                     self._open_entry(obj).record_trouble(*trouble)
 

@@ -54,6 +54,11 @@ class SocketBacklog:
         self.is_behind = False
         """Whether some of the unread bytes were waiting at the previous sample too."""
 
+    @property
+    def position(self) -> int:
+        """The position of the first unread byte in the stream, if there is one."""
+        return self._end - self.unread
+
     def record_sample(self, start: int, size: int) -> None:
         """``start`` is the position of the first unread byte in the stream."""
         self.unread = size

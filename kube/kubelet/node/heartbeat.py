@@ -267,7 +267,9 @@ class NodeHeartbeat:
             try:
                 written = await self._client.update_status(replace(node, status=status))
             except ApiError as error:
-                if not errors.is_conflict(error) or tries == MAX_STATUS_UPDATE_ATTEMPTS:
+                # NodeRestriction rejects a Node with outdated taints before the store can report the conflict.
+                is_outdated = errors.is_conflict(error) or (errors.is_forbidden(error) and tries == 1)
+                if not is_outdated or tries == MAX_STATUS_UPDATE_ATTEMPTS:
                     raise
                 state.cache_node_if_newer(await self._client.get(Node, state.config.node_name))
             else:

@@ -54,7 +54,7 @@ class WebhookCaller:
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
             deadline = None if ctx.observation is None else ctx.observation.deadline
             verdict = await self._send_review(hook, versioned, deadline)
-            self._record_call(hook, "")
+            self._record_call(hook, start, "")
             response = verdict.response
             for key, value in response.audit_annotations.items():
                 ctx.annotate(f"{hook.name}/{key}", value)
@@ -68,7 +68,7 @@ class WebhookCaller:
                 raise refusal
         except (ReviewError, OutgoingRequestError) as failure:
             text = f"failed calling webhook {quote(hook.name)}: {failure}"
-            self._record_call(hook, str(failure))
+            self._record_call(hook, start, str(failure))
             code = 503
             if hook.webhook.failure_policy != "Ignore":
                 error = CALLING_ERROR
@@ -83,10 +83,11 @@ class WebhookCaller:
             self._metrics.observe(labels, seconds, code, error)
         return verdict
 
-    def _record_call(self, hook: ConfiguredWebhook, error: str) -> None:
+    def _record_call(self, hook: ConfiguredWebhook, start: float, error: str) -> None:
         if hook.name not in self._last_calls:
             self._last_calls[hook.name] = LastCall(f"webhook {hook.name}", self._clock)
         self._last_calls[hook.name].error = error
+        self._last_calls[hook.name].seconds = self._clock.monotonic() - start
 
     async def _send_review(
         self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest, deadline: float | None
