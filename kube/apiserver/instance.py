@@ -103,7 +103,8 @@ from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.api.openapi import documents as openapi_documents
-    from kube.apiserver import audited_backend, external_metrics, resource_metrics, traces
+    from kube.apiserver import audited_backend, resource_metrics, traces
+    from kube.apiserver.aggregator import host_metrics
     from kube.apiserver.apiextensions import conversion_webhook, serving
     from kube.apiserver.audit import factory as audit
     from kube.apiserver.audit.events import Auditor
@@ -115,7 +116,7 @@ else:
     audited_backend = LazyModule("kube.apiserver.audited_backend")
     traces = LazyModule("kube.apiserver.traces")
     encryption_configuration = LazyModule("kube.apiserver.storage.encryption_configuration")
-    external_metrics = LazyModule("kube.apiserver.external_metrics")
+    host_metrics = LazyModule("kube.apiserver.aggregator.host_metrics")
     resource_metrics = LazyModule("kube.apiserver.resource_metrics")
     bench_routes = LazyModule("kube.apiserver.testbench.routes")
     openapi_documents = LazyModule("kube.api.openapi.documents")
@@ -358,7 +359,7 @@ class ApiServerInstance:
             self.registry.install(ResourceHandlers(resource=resource, rest=remote))
         if functions := self.options.external_metrics:
             api_services = CachedObjectReader(self.stores["apiregistration.k8s.io", "apiservices"])
-            rest = external_metrics.ExternalMetricsRest(functions, api_services, find_server)
+            rest = host_metrics.ExternalMetricsRest(functions, api_services, find_server)
             # In-process autoscalers ask this one resource for every metric.
             self.registry.install(ResourceHandlers(resource=EXTERNAL_METRICS, rest=rest))
             self._aggregator.add_substitutes(rest.iter_resources())
