@@ -302,11 +302,13 @@ class ControllerActor(Actor[Message]):
             limit = GRACE_SECONDS if self._queue.num_requeues(key) > 1 else BACKLOG_SECONDS
             detail = f"it fails for {error} ({len(self._failures):,} failing, {counts})"
             entry.record_trouble(detail, self.context.clock.monotonic() - since, limit)
-        if (waited := self._queue.measure_wait()) >= BACKLOG_SECONDS:
-            entry.record("unhealthy", f"its next object has waited {waited:.0f} s for a worker ({counts})")
-        entry.record(
-            "healthy", f"{counts}; its last error was for {self.last_error}" if self.last_error else counts
-        )
+        if (waited := self._queue.measure_wait()) >= GRACE_SECONDS:
+            # A start queues all objects at once, so this limit is higher than that of a mailbox.
+            detail = f"its next object has waited {waited:.0f} s for a worker ({counts})"
+            entry.record_trouble(detail, waited, HUNG_SECONDS)
+        if self.last_error:
+            counts += f"; its last error was for {self.last_error}"
+        entry.record("healthy", counts)
 
     def judge_workers(self, entry: Entry) -> None:
         key, seconds = self._queue.find_longest_running() or ("", 0.0)

@@ -244,7 +244,7 @@ class _Review:
         for trouble in rules.iter_bad_conditions(top, self._now):
             entry.record_trouble(*trouble)
         stalled = self._waits.measure((meta.uid, meta.resource_version), done=0, waiting=1)
-        rules.judge_rollout(top, pods, stalled, entry)
+        rules.judge_rollout(top, pods, self._now, stalled, entry)
         if getattr(top.spec, "replicas", None) == 0 and (meta.namespace, meta.name) not in self._autoscaled:
             entry.record("not checked", "it is scaled to zero")
 
@@ -256,6 +256,8 @@ class _Review:
         ]
         if troubles:
             trouble, pod = max(troubles, key=lambda each: each[0].seconds - each[0].limit)
+            if trouble.seconds < min(GRACE_SECONDS, trouble.limit) and any(map(is_pod_ready, pods)):
+                return  # the others serve while it starts
             detail = f"pod {pod.metadata.name}: {trouble.detail}"
             entry.record_trouble(detail, trouble.seconds, trouble.limit)
             if trouble.seconds >= min(GRACE_SECONDS, trouble.limit):

@@ -8,7 +8,7 @@ from msgspec import to_builtins
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.readiness import HEALTH_CONDITIONS, is_ready
 from kube.api.types.coordination_v1 import Lease
-from kube.api.types.core_v1 import Node, Pod
+from kube.api.types.core_v1 import ContainerStateTerminated, Node, Pod
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.time import to_seconds
 from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, Entry
@@ -54,13 +54,7 @@ def find_pod_trouble(pod: Pod, now: float, started_at: float) -> Trouble | None:
         if each.state.waiting is not None and each.state.waiting.reason not in _STARTING_REASONS:
             return Trouble(f"the container {each.name} is in {each.state.waiting.reason}")
         end = each.last_state.terminated
-        is_from_this_run = (
-            end
-            and end.finished_at
-            and end.reason != "ContainerStatusUnknown"
-            and measure_age(end.started_at, now) <= now - int(started_at)
-        )
-        if end and is_from_this_run and measure_age(end.finished_at, now) < RECENT_SECONDS:
+        if end is not None and _is_recent_exit(end, now, started_at):
             return Trouble(f"the container {each.name} has restarted after the exit code {end.exit_code}")
     if is_pod_ready(pod):
         return None
@@ -68,6 +62,14 @@ def find_pod_trouble(pod: Pod, now: float, started_at: float) -> Trouble | None:
     seconds = measure_age((ready and ready.last_transition_time) or pod.metadata.creation_timestamp, now)
     return Trouble(
         "it is not ready", min(seconds, now - started_at), _compute_start_allowance(pod, now, seconds)
+    )
+
+
+def _is_recent_exit(end: ContainerStateTerminated, now: float, started_at: float) -> bool:
+    if not (end.started_at and end.finished_at) or end.reason == "ContainerStatusUnknown":
+        return False
+    return (
+        to_seconds(end.started_at) >= int(started_at) and measure_age(end.finished_at, now) < RECENT_SECONDS
     )
 
 
@@ -134,7 +136,9 @@ def iter_bad_conditions(obj: Any, now: float) -> Iterator[Trouble]:
             yield Trouble(detail, seconds, 0.0 if kind == "Failed" else limit)
 
 
-def judge_rollout(workload: Any, pods: Sequence[Pod], stalled_seconds: float, entry: Entry) -> None:
+def judge_rollout(
+    workload: Any, pods: Sequence[Pod], now: float, stalled_seconds: float, entry: Entry
+) -> None:
     """``stalled_seconds`` is the time for which the workload has not changed."""
     is_daemon = workload.kind == "DaemonSet"
     wanted = workload.status.desired_number_scheduled if is_daemon else workload.spec.replicas
@@ -146,6 +150,12 @@ def judge_rollout(workload: Any, pods: Sequence[Pod], stalled_seconds: float, en
         entry.record("healthy", detail)
     elif getattr(workload.spec, "paused", False):
         entry.record("not checked", f"its rollout is paused, and {detail}")
+    elif (
+        ready
+        and not entry.details
+        and any(measure_age(each.metadata.creation_timestamp, now) < START_SECONDS for each in pods)
+    ):
+        entry.record("healthy", f"its rollout advances, and {detail}")
     elif entry.details or any(each.metadata.deletion_timestamp for each in pods):
         entry.record("unhealthy" if entry.status == "unhealthy" else "not checked", detail)
     else:
