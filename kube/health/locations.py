@@ -19,13 +19,16 @@ def is_installed(frame: FrameType) -> bool:
     return any(each in frame.f_code.co_filename for each in ("site-packages", "dist-packages"))
 
 
+def _is_foreign(frame: FrameType) -> bool:
+    package = get_package(frame)
+    if frame.f_code.co_filename.startswith("<"):  # generated code, or that of python -c or a prompt
+        return package == "__main__"
+    return package != "kube" and package not in sys.stdlib_module_names
+
+
 def locate(frames: Iterable[tuple[FrameType, int]]) -> str:
     """Takes frames and lines, the outermost first. Returns "" if all belong to this package or to Python."""
-    foreign = [
-        (frame, line)
-        for frame, line in frames
-        if get_package(frame) != "kube" and get_package(frame) not in sys.stdlib_module_names
-    ]
+    foreign = [(frame, line) for frame, line in frames if _is_foreign(frame)]
     if not foreign:
         return ""
     # An application may be installed like its libraries. Its own frame then comes first.

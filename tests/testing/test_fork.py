@@ -81,14 +81,16 @@ with KubeServer(nodes=0, data_dir=sys.argv[1]):
 """
 
 
-def run(program: str, *arguments: Path) -> None:
+def run(program: str, *arguments: Path, warnings: tuple[str, ...] = ()) -> None:
     command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", program, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
+    unexpected = [line for line in done.stderr.splitlines() if not line.startswith(warnings)]
+    assert (done.returncode, unexpected) == (0, [])
 
 
 def test_a_child_is_told_to_use_the_kubeconfig_and_its_exit_leaves_the_cluster_running() -> None:
-    run(USES_AND_EXITS)
+    # The pod serves no port, and no request matches the fault.
+    run(USES_AND_EXITS, warnings=("port-forward failed pod=web", 'the fault "fail resource=secrets'))
 
 
 def test_a_child_does_not_keep_the_data_directory_locked(tmp_path: Path) -> None:

@@ -77,8 +77,8 @@ def _compute_start_allowance(pod: Pod, now: float, unready_seconds: float) -> fl
     starts = [each.state.running.started_at for each in pod.status.container_statuses if each.state.running]
     if not starts:
         return START_SECONDS
-    if all(measure_age(each, now) > unready_seconds + 1 for each in starts):
-        return 0.0  # these containers have been ready before
+    if all(measure_age(each, now) > unready_seconds + START_SECONDS for each in starts):
+        return 0.0  # these containers have been ready before; the margin allows for a late first status
     delays = []
     for container in pod.spec.containers:
         delay = 0
