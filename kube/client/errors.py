@@ -31,6 +31,10 @@ class ClassMismatchError(PicklableError, ValueError):
         self.key = key
 
 
+class ConnectionLimitError(ConnectionFailedError):
+    """One side seems to have too many open files, so the client's configuration is not at fault."""
+
+
 class ClientClosedError(ConnectionFailedError):
     """The client was closed, or its embedded cluster has stopped. There is no point in retrying."""
 

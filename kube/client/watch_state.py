@@ -18,7 +18,12 @@ from msgspec.structs import replace
 
 from kube.apimachinery.errors import ApiError, is_resource_version_too_old
 from kube.apimachinery.watch import WatchEvent
-from kube.client.errors import ClientClosedError, ConnectionFailedError, UnreadableWatchError
+from kube.client.errors import (
+    ClientClosedError,
+    ConnectionFailedError,
+    ConnectionLimitError,
+    UnreadableWatchError,
+)
 from kube.client.interface import ObjectList, RequestOptions
 from kube.client.watch_retrier import WatchRetrier, is_transient, is_version_in_the_future
 
@@ -163,10 +168,8 @@ class WatchStateMachine:
     def _add_remedy(self, error: ApiError) -> None:
         if is_resource_version_too_old(error) or is_version_in_the_future(error):
             remedy = _GONE_REMEDY.format(self.position or self._options.resource_version)
-        elif isinstance(error, ClientClosedError):
+        elif isinstance(error, ClientClosedError | ConnectionLimitError):
             return
-        elif isinstance(error, ConnectionFailedError) and not error.refused:
-            remedy = "Check the server's log, and the network between it and this process"
         elif isinstance(error, UnreadableWatchError):
             remedy = "Correct or delete that object, and start a new watch"
         else:

@@ -24,6 +24,7 @@ _JUDGED_ELSEWHERE: Final = (
     "the function keeps triggering itself",
     "failed to reload configuration",
     "cannot list or watch",
+    "the cluster has failed",
     "etcd can",
     "alarm",
 )

@@ -124,12 +124,14 @@ class WaitTracker:
         self._marks[queue] = mark
         return self._now - mark[0]
 
-    def judge(self, queue: Hashable, entry: Entry, detail: str, *, done: int, waiting: int) -> None:
-        """``detail`` says what waits. At the first check, that may have waited for any time."""
+    def judge(
+        self, queue: Hashable, entry: Entry, detail: str, *, done: int, waiting: int, is_moving: bool = False
+    ) -> None:
+        """``detail`` says what waits. At the first check, that may have waited for any time, unless ``is_moving``."""
         seconds = self.measure(queue, done=done, waiting=waiting)
         if seconds >= 1:
             entry.record_trouble(f"{detail}, some for at least {seconds:.0f} s", seconds, BACKLOG_SECONDS)
-        elif waiting and self._checks == 1:
+        elif waiting and self._checks == 1 and not is_moving:
             entry.record("not checked", f"{detail}, and only the next check can tell for how long")
 
 

@@ -6,6 +6,8 @@ import textwrap
 
 import pytest
 
+from tests.platforms import needs
+
 pytestmark = pytest.mark.long
 
 PROGRAM = """
@@ -36,6 +38,13 @@ async with kube.Client.from_kubeconfig(cluster.kubeconfig()) as client:
         print(error)
 print(await cluster.health())
 """
+LOSES_ITS_DATA = """
+import shutil
+shutil.rmtree("data")
+while "cluster: it has stopped" not in str(await cluster.health()):
+    await asyncio.sleep(0.5)
+os._exit(0)
+"""
 BLOCKING = """
 while not any("blocked loop" in each.name for each in threading.enumerate()):
     time.sleep(0.9)
@@ -61,6 +70,11 @@ def test_a_shortage_of_descriptors_is_printed_once_and_not_blamed_on_the_kubecon
     assert "a server that has too many open files" in done.stdout
     assert "kubeconfig" not in done.stdout
     assert "raise the limit of 256" in done.stdout
+
+
+@needs.deleting_open_files
+def test_a_cluster_that_fails_says_so_before_its_program_ends(tmp_path):
+    assert run_program(LOSES_ITS_DATA, tmp_path).stderr.count("the cluster has failed, and stops") == 1
 
 
 def test_a_call_that_keeps_blocking_the_loop_is_printed_once(tmp_path):

@@ -88,12 +88,16 @@ def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
         entry.record("healthy", _RUNS)
         _judge_handler(cell, entry)
     if info.depth:
+        is_moving = info.depth * info.busy < max(
+            1, info.handled
+        )  # at its usual pace, it needs under a second
         waits.judge(
             cell,
             entry,
             f"messages wait in its mailbox ({info.depth:,})",
             done=info.handled,
             waiting=info.depth,
+            is_moving=is_moving,
         )
     # A small mailbox never makes a message wait long, but it refuses or drops the others.
     is_full = info.depth >= max(1, 0.9 * info.capacity)

@@ -42,6 +42,7 @@ class HealthMonitor:
         """Call this when the cluster has started."""
         self._cluster = cluster
         self.evidence.has_started = True
+        cluster.system.logs_unawaited_failure = True
         self._clock.on_stall = partial(self._count_stall, cluster)
         if cluster.config.name is not None:
             self._watch_loop(cluster)

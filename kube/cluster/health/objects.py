@@ -44,6 +44,9 @@ class ObjectChecker:
         self._valid_until = 0.0
 
     async def check(self, ledger: Ledger) -> None:
+        if self._api.loopback.instance is None:
+            ledger.open_entry("workloads", "objects").record("not checked", "the API server is not running")
+            return
         clock = self._cluster.system.clock
         if clock.monotonic() >= self._valid_until:
             own = Ledger()
@@ -74,9 +77,7 @@ class ObjectChecker:
         """Returns the objects by kind. The key of a custom kind includes its group."""
         objects: defaultdict[str, list[Any]] = defaultdict(list)
         instance = self._api.loopback.instance
-        if instance is None:
-            ledger.open_entry("workloads", "objects").record("not checked", "the API server is not running")
-            return objects
+        assert instance is not None
         caches = {name: cache for name, cache in instance.factory.list_caches() if name != ("", "events")}
         with suppress(TimeoutError):
             async with loop_lag_tolerant_timeout(_READ_SECONDS):

@@ -48,12 +48,11 @@ class Reviewer:
         self._tasks = HostTaskOwner("webhook", on_error=lambda *_: None)
         # In process, a function must not inherit the context variables of the API server's request.
         self._context = contextvars.copy_context()
-        self._last_calls = {
-            id(route): LastCall(
-                f"{'webhook' if isinstance(route.hook, Admission) else 'conversion'} {path[1:]}", client.clock
-            )
-            for path, route in routes.items()
-        }
+        self._last_calls: dict[int, LastCall] = {}
+        """By the identity of a route, which can have several paths."""
+        for path, route in routes.items():
+            kind = "webhook" if isinstance(route.hook, Admission) else "conversion"
+            self._last_calls[id(route)] = LastCall(f"{kind} {path[1:]}", getattr(client, "clock", None))
 
     def _list_paths_of_other_versions(self) -> dict[str, Route]:
         """During an upgrade, the configuration of another release may name another version of a kind."""
