@@ -28,6 +28,8 @@ def test_commands_set_rules_and_read_requests_for_administrators(tmp_path: Path)
         assert said(path, "fault list").splitlines()[1].split()[:3] == ["1", "1", "fail"]
         assert said(path, "fault delete 1") == said(path, "settled --quiet 1ms") == ""
         assert "there is no rule 1" in said(path, "fault delete 1")
+        assert said(path, "fault add drop --name absent") == "2\n"
+        assert '"drop name=absent" never matched a request' in said(path, "fault delete 2")
         assert "did you mean drop?" in said(path, "fault add dorp")
         before = server.advance(0)
         assert datetime.fromisoformat(said(path, "advance 1 min").strip()) - before >= timedelta(minutes=1)

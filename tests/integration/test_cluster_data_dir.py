@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from kube import open_store
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cluster.cluster import Cluster
@@ -26,12 +27,22 @@ async def test_objects_and_the_certificate_authority_outlive_the_cluster(tmp_pat
             await Cluster(nodes=1, data_dir=tmp_path).start()
 
 
+@pytest.mark.parametrize("replicas", [3, 5])
+async def test_a_data_directory_knows_its_replicas(tmp_path: Path, replicas: int) -> None:
+    async with open_store(tmp_path, replicas=replicas):
+        pass
+    async with open_store(tmp_path) as store:
+        assert len(store.front.voters) == replicas
+    async with Cluster(nodes=0, data_dir=tmp_path, controllers=(), scheduler=False) as cluster:
+        assert cluster.config.replicas == replicas
+
+
 async def test_another_number_of_replicas_is_refused_and_leaves_nothing(tmp_path: Path) -> None:
     async with Cluster(nodes=0, replicas=3, data_dir=tmp_path, controllers=(), scheduler=False):
         pass
     threads = threading.active_count()
     with pytest.raises(DataDirectoryError, match="start it with --replicas 3"):
-        await Cluster(nodes=0, data_dir=tmp_path).start()
+        await Cluster(nodes=0, replicas=1, data_dir=tmp_path).start()
     assert threading.active_count() == threads
 
 

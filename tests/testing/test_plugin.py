@@ -173,3 +173,14 @@ def test_a_blocking_call_to_the_server_on_the_same_loop_is_reported(
     ):
         assert "Use the fixture kube_server" in text
         assert re.search(r"blocked here:.*line \d+, in test_", text, re.DOTALL)
+
+
+@pytest.mark.long
+def test_the_summary_names_a_fault_that_never_matched(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = """
+        def test_retry(kube_server): kube_server.faults.drop(name="absent")
+    """
+    assert not Session(tmp_path, source).failures
+    assert re.search(r'"drop name=absent" never matched a request.*test_retry', capsys.readouterr().out)

@@ -224,3 +224,29 @@ async def test_a_partition_may_be_healed_before_its_block_ends() -> None:
         with cluster.faults.partition("test"):
             cluster.faults.heal()
         assert list(cluster.faults) == []
+
+
+async def test_each_fault_without_a_hit_is_reported_once_by_the_clusters_stop(
+    cluster: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    with (
+        cluster.faults.drop(verb="update") as unused,
+        cluster.faults.drop(nth=2),
+        cluster.faults.delay("1ms"),
+    ):
+        await cluster.client.create(config("a"))
+    unused.remove()
+    cluster.faults.drop(name="left")
+    await cluster.stop()
+    assert [each.partition(":")[0] for each in caplog.messages if "the fault" in each] == [
+        'the fault "drop nth=2" affected no request, although it matched 1',
+        'the fault "drop verb=update" never matched a request',
+        'the fault "drop name=left" never matched a request',
+    ]
+
+
+async def test_a_simulated_failure_that_matches_no_node_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+    failures = [{"node": "node-1", "at": "1h"}, {"zone": "absent", "at": "1h"}]
+    async with Cluster(nodes=2, simulation={"failures": failures}):
+        assert "failures[0]" not in caplog.text
+        assert "failures[1] of the simulation matches no node" in caplog.text

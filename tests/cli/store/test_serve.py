@@ -65,6 +65,13 @@ async def test_what_is_written_is_there_at_the_next_start(tmp_path: Path) -> Non
             assert (await etcdctl("put", "k", "v")).out == "OK\n"
 
 
+@pytest.mark.long
+def test_a_later_start_needs_no_number_of_replicas(tmp_path: Path) -> None:
+    for flags in (("--replicas", "3"), ()):
+        with serving(tmp_path, "--data-dir", str(tmp_path / "data"), *flags) as facts:
+            assert facts["replicas"] == 3
+
+
 def test_pages_on_a_port_of_their_own(tmp_path: Path) -> None:
     with serving(tmp_path, "--listen-metrics-urls", "http://127.0.0.1:0", "--replicas", "3") as facts:
         [url] = facts["metrics"]  # type: ignore[misc]  # as above

@@ -19,7 +19,7 @@ pytestmark = needs.proc
 
 
 @pytest.fixture(autouse=True)
-def no_hold(monkeypatch):
+def no_hold(no_waits, monkeypatch):
     monkeypatch.setattr(gates, "PROPAGATION_SECONDS", 0)
 
 
@@ -55,7 +55,7 @@ def accepts(address):
     return True
 
 
-async def test_addresses_follow_the_endpoints_and_stay_reserved(world, no_waits, web, ports):
+async def test_addresses_follow_the_endpoints_and_stay_reserved(world, web, ports):
     addresses = [
         each for name in "ab" for each in await start_process(world, world.start_pod(name), ports[0])
     ]
