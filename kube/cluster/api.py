@@ -48,12 +48,16 @@ from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
+    from kube.apiserver import external_metrics
     from kube.apiserver.coordination import stored_version
     from kube.apiserver.endpoints.pods.in_process import LocalPodStreams
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.sdk.client import Client
 else:
+    external_metrics = LazyModule("kube.apiserver.external_metrics")
     stored_version = LazyModule("kube.apiserver.coordination.stored_version")
+
+_CreateReporter = Callable[[VerbDispatcher], Callable[[], Awaitable[bytes]]]
 
 
 class ClusterApiServer:
@@ -76,6 +80,10 @@ class ClusterApiServer:
         """
         self.shared_identity = ""
         """The identity of this control plane, once it has registered in a shared store."""
+        self.metric_functions = {
+            name: external_metrics.MetricFunction(name, function)
+            for name, function in config.external_metrics.items()
+        }
         self._config = config
         self._controllers = controllers
         self._client: Client | None = None
@@ -89,6 +97,7 @@ class ClusterApiServer:
         rng: SeededRandom,
         clock: Clock,
         *,
+        create_reporter: _CreateReporter,
         session: KeepAliveLeaseSession | None,
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
@@ -98,7 +107,7 @@ class ClusterApiServer:
         ``documents`` maps URL paths to static JSON documents to serve.
         """
         self.features = await self._resolve_feature_gates(store)
-        config, options = self._config, self._build_server_options(system, store, documents)
+        config, options = self._config, self._build_server_options(system, store, documents, create_reporter)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
@@ -210,7 +219,11 @@ class ClusterApiServer:
         )
 
     def _build_server_options(
-        self, system: ActorSystem, store: Store, documents: Mapping[str, bytes]
+        self,
+        system: ActorSystem,
+        store: Store,
+        documents: Mapping[str, bytes],
+        create_reporter: _CreateReporter,
     ) -> ServerOptions:
         # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
         # the parsed values.
@@ -227,7 +240,7 @@ class ClusterApiServer:
             audit=config.audit,
             controllers=frozenset(self._controllers) if config.controllers else None,
             components=build_component_checks(system, store),
-            create_reporter=partial(_create_reporter, system, store),
+            create_reporter=create_reporter,
             features=self.features,
             runtime_config=config.runtime_config,
             serving_certificate=cast("tuple[bytes, bytes] | None", config.serving_certificate),
@@ -242,6 +255,7 @@ class ClusterApiServer:
             max_events=config.max_events,
             documents=documents,
             encryption=config.encryption,
+            external_metrics=self.metric_functions,
         )
 
     def _images_without_simulation_rule(self, pod: Pod) -> list[str]:
@@ -309,11 +323,3 @@ class ClusterApiServer:
             client_certificate=pair.certificate,
             client_key=pair.key,
         )
-
-
-def _create_reporter(
-    system: ActorSystem, store: Store, backend: VerbDispatcher
-) -> Callable[[], Awaitable[bytes]]:
-    from kube.dashboard.control_plane.report import ControlPlaneReporter  # noqa: PLC0415  # lazy import: few clusters are asked for it
-
-    return ControlPlaneReporter(system, store, backend).render
