@@ -1,7 +1,6 @@
 """For a process without the Python hook, ``connect`` itself fails while no pod listens."""
 
 import asyncio
-import select
 import socket
 
 import pytest
@@ -121,9 +120,8 @@ async def test_a_client_that_starts_just_before_its_server_needs_no_retry(world,
     with socket.socket() as client:
         client.setblocking(False)
         client.connect_ex(address)
-        poll = select.poll()
-        poll.register(client)
-        assert not poll.poll(0)
+        with pytest.raises(OSError, match="not connected"):
+            client.getpeername()
         await world.serve(web)
         world.put(build_endpoints(ports[1]))
         assert await asyncio.get_running_loop().sock_recv(client, 9) == b"web"
