@@ -1,7 +1,6 @@
 """For a process without the Python hook, ``connect`` itself fails while no pod listens."""
 
 import asyncio
-import select
 import socket
 
 import pytest
@@ -19,7 +18,7 @@ pytestmark = needs.proc
 
 
 @pytest.fixture(autouse=True)
-def no_hold(monkeypatch):
+def no_hold(no_waits, monkeypatch):
     monkeypatch.setattr(gates, "PROPAGATION_SECONDS", 0)
 
 
@@ -55,7 +54,7 @@ def accepts(address):
     return True
 
 
-async def test_addresses_follow_the_endpoints_and_stay_reserved(world, no_waits, web, ports):
+async def test_addresses_follow_the_endpoints_and_stay_reserved(world, web, ports):
     addresses = [
         each for name in "ab" for each in await start_process(world, world.start_pod(name), ports[0])
     ]
@@ -121,9 +120,8 @@ async def test_a_client_that_starts_just_before_its_server_needs_no_retry(world,
     with socket.socket() as client:
         client.setblocking(False)
         client.connect_ex(address)
-        poll = select.poll()
-        poll.register(client)
-        assert not poll.poll(0)
+        with pytest.raises(OSError, match="not connected"):
+            client.getpeername()
         await world.serve(web)
         world.put(build_endpoints(ports[1]))
         assert await asyncio.get_running_loop().sock_recv(client, 9) == b"web"
