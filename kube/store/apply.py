@@ -90,7 +90,7 @@ class _TxnPlan(msgspec.Struct, frozen=True):
     """
 
     succeeded: bool
-    ops: tuple["Put | DeleteRange | Range | _TxnPlan", ...]
+    ops: list["Put | DeleteRange | Range | _TxnPlan"]
 
 
 class StateMachine:
@@ -208,40 +208,45 @@ class StateMachine:
     # ---- transactions: each is validated before its first write, so that a failure changes nothing
 
     def _apply_txn(self, txn: Txn) -> TxnResult:
-        plan = self._plan_txn(txn)
-        self._validate_txn_plan(plan)
+        selected: list[Put | DeleteRange | Range] = []
+        plan = self._plan_txn(txn, selected)
+        self._validate_txn_ops(selected)
         return self._execute_txn_plan(plan, self.kv.revision)
 
     def read_txn(self, txn: Txn) -> TxnResult:
         """Executes a read-only txn, which needs no log entry. Errors from its range operations propagate."""
         return self._apply_txn(txn)
 
-    def _plan_txn(self, txn: Txn) -> _TxnPlan:
-        succeeded = all(map(self._evaluate_compare, txn.compares))
-        ops = txn.success if succeeded else txn.failure
-        return _TxnPlan(succeeded, tuple(self._plan_txn(op) if isinstance(op, Txn) else op for op in ops))
+    def _plan_txn(self, txn: Txn, selected: list[Put | DeleteRange | Range]) -> _TxnPlan:
+        """Also appends the plan's operations to ``selected``, in order and without their nesting."""
+        plan = _TxnPlan(self._evaluate_compares(txn.compares), [])
+        for op in txn.success if plan.succeeded else txn.failure:
+            if isinstance(op, Txn):
+                plan.ops.append(self._plan_txn(op, selected))
+            else:
+                plan.ops.append(op)
+                selected.append(op)
+        return plan
 
-    def _evaluate_compare(self, compare: Compare) -> bool:
-        kvs = self.kv.range(compare.key, compare.range_end)
-        if not kvs:
-            if compare.target is CompareTarget.VALUE:
+    def _evaluate_compares(self, compares: tuple[Compare, ...]) -> bool:
+        for compare in compares:
+            kvs = self.kv.range(compare.key, compare.range_end)
+            if not kvs and compare.target is CompareTarget.VALUE:
                 return False
-            kvs = [_ABSENT]
-        target, holds = _GETTER_BY_COMPARE_TARGET[compare.target], _OPERATOR_BY_COMPARE_RESULT[compare.result]
-        return all(map(holds, map(target, kvs), repeat(compare.operand)))
+            target = _GETTER_BY_COMPARE_TARGET[compare.target]
+            holds = _OPERATOR_BY_COMPARE_RESULT[compare.result]
+            if not all(map(holds, map(target, kvs or [_ABSENT]), repeat(compare.operand))):
+                return False
+        return True
 
-    def _validate_txn_plan(self, plan: _TxnPlan) -> None:
-        """Validates all puts and then all ranges, so that the first error is the one that etcd would report."""
-        self._validate_txn_puts(plan, KeyRanges())
-        self._validate_txn_range_revisions(plan)
+    def _validate_txn_ops(self, ops: list[Put | DeleteRange | Range]) -> None:
+        """Validates all puts and then all ranges, so that the first error is the one that etcd would report.
 
-    def _validate_txn_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
-        """Validates the puts of a txn. ``deleted`` holds the keys that earlier operations of the txn delete.
-
-        A put with ``ignore_value`` or ``ignore_lease`` on a deleted key raises KeyNotFoundError. Real etcd
-        crashes in this case.
+        A put with ``ignore_value`` or ``ignore_lease`` on a key that an earlier operation deletes raises
+        KeyNotFoundError. Real etcd crashes in this case.
         """
-        for op in plan.ops:
+        deleted = KeyRanges()
+        for op in ops:
             if isinstance(op, Put):
                 if op.lease or op.ignore_value or op.ignore_lease:
                     self._require_key_for_ignore_flags(op)
@@ -250,15 +255,9 @@ class StateMachine:
                         raise KeyNotFoundError(op.key)
             elif isinstance(op, DeleteRange):
                 deleted.add(op.key, op.range_end)
-            elif isinstance(op, _TxnPlan):
-                self._validate_txn_puts(op, deleted)
-
-    def _validate_txn_range_revisions(self, plan: _TxnPlan) -> None:
-        for op in plan.ops:
+        for op in ops:
             if isinstance(op, Range):
                 self.kv.check_revision(op.revision)
-            elif isinstance(op, _TxnPlan):
-                self._validate_txn_range_revisions(op)
 
     def _execute_txn_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
         """Executes a transaction's operations. All of its writes get the revision ``before + 1``."""

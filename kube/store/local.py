@@ -136,7 +136,10 @@ class LocalStore(StoreClient):
 
     async def txn(self, txn: Txn) -> TxnResult:
         notes: dict[bytes, object] = {}
-        request = coerce_txn(txn, notes)
+        return await self.execute_txn(coerce_txn(txn, notes), notes)
+
+    async def execute_txn(self, request: Txn, notes: dict[bytes, object] | None = None) -> TxnResult:
+        """Like ``txn``, for a decoded request: its fields must have their declared types, and its puts no notes."""
         check_txn(request, self._config.max_txn_ops)
         if not has_writes(request):
             return (await self.front.wait_for_readable_member()).machine.read_txn(request)

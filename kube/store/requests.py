@@ -101,13 +101,13 @@ def request_size(request: Request | Range) -> int:
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + _OVERHEAD
     if isinstance(request, Txn):
-        compares = sum(
-            len(each.key)
-            + len(each.range_end)
-            + (len(each.operand) if isinstance(each.operand, bytes) else 8)
-            for each in request.compares
-        )
-        return compares + sum(map(request_size, request.success + request.failure)) + _OVERHEAD
+        size = _OVERHEAD
+        for compare in request.compares:
+            size += len(compare.key) + len(compare.range_end)
+            size += len(compare.operand) if isinstance(compare.operand, bytes) else 8
+        for op in request.success + request.failure:
+            size += request_size(op)
+        return size
     if isinstance(request, (DeleteRange, Range)):
         return len(request.key) + len(request.range_end) + _OVERHEAD
     if isinstance(request, OptimisticDelete):
@@ -158,8 +158,9 @@ def check_txn(txn: Txn, max_ops: int) -> None:
     operand has the wrong type for its target.
     """
     _validate_txn_ops(txn, max_ops)
-    _collect_non_conflicting_writes(txn.success)
-    _collect_non_conflicting_writes(txn.failure)
+    for branch in (txn.success, txn.failure):
+        if len(branch) > 1 or (branch and isinstance(branch[0], Txn)):  # a conflict takes two writes
+            _collect_non_conflicting_writes(branch)
 
 
 def has_writes(txn: Txn) -> bool:
