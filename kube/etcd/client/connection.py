@@ -255,7 +255,7 @@ class GrpcConnection(asyncio.Protocol):
             call.send_window -= size
             self._send_window -= size
             flags = 0 if call.unsent or call.is_streaming else frames.END_STREAM
-            self._write(frames.encode_header(size, frames.DATA, flags, call.stream) + unsent[:size])
+            self._write(frames.encode_frame(frames.DATA, flags, call.stream, unsent[:size]))
 
     def _send_blocked_requests(self) -> None:
         for stream, call in tuple(self._blocked.items()):

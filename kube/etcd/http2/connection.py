@@ -180,14 +180,10 @@ class Connection:
             self.send_trailers(stream, tail)
             return
         self._send_window -= size
-        header = frames.encode_header
         self._write(
-            header(len(head), frames.HEADERS, frames.END_HEADERS, id_)
-            + head
-            + header(size, frames.DATA, 0, id_)
-            + body
-            + header(len(tail), frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, id_)
-            + tail
+            frames.encode_frame(frames.HEADERS, frames.END_HEADERS, id_, head)
+            + frames.encode_frame(frames.DATA, 0, id_, body)
+            + frames.encode_frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, id_, tail)
         )
         self._finish_stream(stream)
 
@@ -285,12 +281,12 @@ class Connection:
             self._send_window -= len(payload)
             self._queued -= len(payload)
             self._write(frames.encode_frame(frames.DATA, 0, stream.id, payload))
+            if stream.receiver is not None:
+                stream.receiver.on_drained()
             if stream.queue:
                 self._mark_sendable(stream)
             elif stream.trailers is not None:
                 self._write_trailers(stream)
-            if stream.receiver is not None:
-                stream.receiver.on_drained()
         self.wake_next_waiter()
 
     def _write_trailers(self, stream: Stream) -> None:
@@ -302,6 +298,7 @@ class Connection:
     def _finish_stream(self, stream: Stream) -> None:
         """Closes a stream whose response is complete. If the peer is still sending, resets the stream."""
         self._answered += 1
+        stream.receiver = None  # it refers to the stream, and only the garbage collector frees a cycle
         if not stream.remote_closed:
             self._write(frames.encode_rst_stream(stream.id, ErrorCode.NO_ERROR))
         self._remove_stream(stream)
@@ -338,15 +335,15 @@ class Connection:
             position = len(expected)
         handlers = self._handlers
         while size - position >= frames.HEADER_SIZE:
-            length = data[position] << 16 | data[position + 1] << 8 | data[position + 2]
+            high, low, kind, flags, stream = frames.HEADER.unpack_from(data, position)
+            length = high << 8 | low
             if length > frames.DEFAULT_MAX_FRAME:
                 raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a frame exceeds SETTINGS_MAX_FRAME_SIZE")
             start = position + frames.HEADER_SIZE
             end = start + length
             if end > size:
                 break
-            kind, flags = data[position + 3], data[position + 4]
-            stream = int.from_bytes(data[position + 5 : start], "big") & 0x7FFFFFFF
+            stream &= 0x7FFFFFFF  # the highest bit is reserved
             self._check_frame_order(kind, stream)
             handler = handlers.get(kind)
             if handler is not None:

@@ -72,16 +72,13 @@ class Http2StreamError(Exception):  # internal to this package
         self.code = code
 
 
-_pack_header = struct.Struct(">HBBBI").pack
+HEADER: Final = struct.Struct(">HBBBI")
+"""A frame's header: the high 16 and the low 8 bits of the payload's length, the type, the flags and the stream."""
 
 
-def encode_header(length: int, kind: int, flags: int, stream: int) -> bytes:
-    """Encodes the 9-byte frame header for a payload of ``length`` bytes."""
-    return _pack_header(length >> 8, length & 0xFF, kind, flags, stream)
-
-
-def encode_frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
-    return encode_header(len(payload), kind, flags, stream) + payload
+def encode_frame(kind: int, flags: int, stream: int, payload: bytes | memoryview = b"") -> bytes:
+    length = len(payload)
+    return HEADER.pack(length >> 8, length & 0xFF, kind, flags, stream) + payload
 
 
 def encode_settings(values: dict[Setting, int]) -> bytes:

@@ -1,8 +1,9 @@
-"""Converts the KV service's requests and responses between etcd's messages and the types of ``kv.py``."""
+"""Converts the KV service's requests and responses between etcd's messages and the types of ``kv.py``.
 
-from collections.abc import Callable, Iterable
-from enum import IntEnum
-from typing import Final, TypeVar
+Responses are filled in place, because protobuf copies a message that is passed to the constructor of another.
+"""
+
+from typing import Final
 
 from kube.etcd.protobuf import messages
 from kube.etcd.server.status import RpcError
@@ -27,46 +28,28 @@ from kube.store.kv import (
     TxnResult,
 )
 
-_OPERAND: Final[dict[CompareTarget, Callable[[messages.Compare], int | bytes]]] = {
-    CompareTarget.VERSION: lambda compare: compare.version,
-    CompareTarget.CREATE: lambda compare: compare.create_revision,
-    CompareTarget.MOD: lambda compare: compare.mod_revision,
-    CompareTarget.VALUE: lambda compare: compare.value,
-    CompareTarget.LEASE: lambda compare: compare.lease,
+_SORT_ORDERS: Final = {each.value: each for each in SortOrder}
+_SORT_TARGETS: Final = {each.value: each for each in SortTarget}
+_COMPARE_RESULTS: Final = {each.value: each for each in CompareResult}
+_COMPARE_TARGETS: Final = {each.value: each for each in CompareTarget}
+_OPERAND_FIELDS: Final = {
+    CompareTarget.VERSION: "version",
+    CompareTarget.CREATE: "create_revision",
+    CompareTarget.MOD: "mod_revision",
+    CompareTarget.VALUE: "value",
+    CompareTarget.LEASE: "lease",
 }
-
-
-def to_key_value_message(kv: KeyValue) -> messages.KeyValue:
-    return messages.KeyValue(
-        key=kv.key,
-        value=kv.value,
-        create_revision=kv.create_revision,
-        mod_revision=kv.mod_revision,
-        version=kv.version,
-        lease=kv.lease,
-    )
-
-
-def to_key_value_messages(kvs: Iterable[KeyValue]) -> list[messages.KeyValue]:
-    return [to_key_value_message(kv) for kv in kvs]
 
 
 # ---- requests
 
 
-_E = TypeVar("_E", bound=IntEnum)
-
-
-def _parse_enum(kind: type[_E], number: int, option: str) -> _E:
-    """Converts a number to an enum member. Raises RpcError if it is not a valid value."""
-    try:
-        return kind(number)
-    except ValueError:
-        raise RpcError(Code.INVALID_ARGUMENT, f"etcdserver: invalid {option} option") from None
-
-
 def parse_range_request(request: messages.RangeRequest) -> Range:
     """Converts a range request, treating a negative limit or revision as 0. Raises RpcError."""
+    sort_order = _SORT_ORDERS.get(request.sort_order)
+    sort_target = _SORT_TARGETS.get(request.sort_target)
+    if sort_order is None or sort_target is None:
+        raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid sort option")
     return Range(
         request.key,
         request.range_end,
@@ -74,8 +57,8 @@ def parse_range_request(request: messages.RangeRequest) -> Range:
         max(request.limit, 0),
         request.keys_only,
         request.count_only,
-        _parse_enum(SortOrder, request.sort_order, "sort"),
-        _parse_enum(SortTarget, request.sort_target, "sort"),
+        sort_order,
+        sort_target,
         request.min_mod_revision,
         request.max_mod_revision,
         request.min_create_revision,
@@ -91,21 +74,26 @@ def parse_put_request(request: messages.PutRequest) -> Put:
 
 def parse_compare(request: messages.Compare) -> Compare:
     """Raises RpcError for an unknown target or result."""
-    target = _parse_enum(CompareTarget, request.target, "comparison")
-    result = _parse_enum(CompareResult, request.result, "comparison")
-    return Compare(request.key, target, result, _OPERAND[target](request), request.range_end)
+    target = _COMPARE_TARGETS.get(request.target)
+    result = _COMPARE_RESULTS.get(request.result)
+    if target is None or result is None:
+        raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid comparison option")
+    return Compare(request.key, target, result, getattr(request, _OPERAND_FIELDS[target]), request.range_end)
 
 
 def parse_txn_request(request: messages.TxnRequest, max_ops: int = MAX_TXN_OPS) -> Txn:
     """Converts a txn request. ``max_ops`` is etcd's --max-txn-ops. Raises TooManyOpsError, KeyNotFoundError
     or RpcError.
     """
-    most = max(len(request.compare), len(request.success), len(request.failure))
+    compares, success, failure = request.compare, request.success, request.failure
+    most = max(len(compares), len(success), len(failure))
     if most > max_ops:
         raise TooManyOpsError(most, max_ops)
-    success = tuple(_parse_request_op(each, max_ops) for each in request.success)
-    failure = tuple(_parse_request_op(each, max_ops) for each in request.failure)
-    return Txn(tuple(map(parse_compare, request.compare)), success, failure)
+    return Txn(
+        success=tuple([_parse_request_op(each, max_ops) for each in success]),
+        failure=tuple([_parse_request_op(each, max_ops) for each in failure]),
+        compares=tuple([parse_compare(each) for each in compares]),
+    )
 
 
 def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
@@ -124,42 +112,60 @@ def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
 
 # ---- results
 
-Header = messages.ResponseHeader | None
+
+def fill_key_value(message: messages.KeyValue, kv: KeyValue) -> None:
+    message.key = kv.key
+    message.value = kv.value
+    message.create_revision = kv.create_revision
+    message.mod_revision = kv.mod_revision
+    message.version = kv.version
+    message.lease = kv.lease
 
 
-def build_range_response(result: RangeResult, header: Header) -> messages.RangeResponse:
-    return messages.RangeResponse(
-        header=header, kvs=to_key_value_messages(result.kvs), more=result.more, count=result.count
-    )
+def to_key_value_message(kv: KeyValue) -> messages.KeyValue:
+    message = messages.KeyValue()
+    fill_key_value(message, kv)
+    return message
 
 
-def build_put_response(result: PutResult, header: Header) -> messages.PutResponse:
-    prev = result.prev_kv
-    return messages.PutResponse(header=header, prev_kv=None if prev is None else to_key_value_message(prev))
+def fill_range_response(response: messages.RangeResponse, result: RangeResult) -> None:
+    response.more = result.more
+    response.count = result.count
+    kvs = response.kvs
+    for kv in result.kvs:
+        fill_key_value(kvs.add(), kv)
 
 
-def build_delete_range_response(result: DeleteRangeResult, header: Header) -> messages.DeleteRangeResponse:
-    return messages.DeleteRangeResponse(
-        header=header, deleted=result.deleted, prev_kvs=to_key_value_messages(result.prev_kvs)
-    )
+def fill_put_response(response: messages.PutResponse, result: PutResult) -> None:
+    if result.prev_kv is not None:
+        fill_key_value(response.prev_kv, result.prev_kv)
 
 
-def build_txn_response(result: TxnResult, header: Header) -> messages.TxnResponse:
-    responses = [_build_response_op(each) for each in result.responses]
-    return messages.TxnResponse(header=header, succeeded=result.succeeded, responses=responses)
+def fill_delete_range_response(response: messages.DeleteRangeResponse, result: DeleteRangeResult) -> None:
+    response.deleted = result.deleted
+    for kv in result.prev_kvs:
+        fill_key_value(response.prev_kvs.add(), kv)
 
 
-def _build_response_op(result: OpResult) -> messages.ResponseOp:
+def fill_txn_response(response: messages.TxnResponse, result: TxnResult) -> None:
+    response.succeeded = result.succeeded
+    for each in result.responses:
+        _fill_response_op(response.responses.add(), each)
+
+
+def _fill_response_op(op: messages.ResponseOp, result: OpResult) -> None:
     """Converts one result of a txn. As in etcd, its header has only the revision, and a nested txn's header
     is empty.
     """
-    header = messages.ResponseHeader(revision=result.revision)
-    match result:
-        case RangeResult():
-            return messages.ResponseOp(response_range=build_range_response(result, header))
-        case PutResult():
-            return messages.ResponseOp(response_put=build_put_response(result, header))
-        case DeleteRangeResult():
-            return messages.ResponseOp(response_delete_range=build_delete_range_response(result, header))
-        case TxnResult():
-            return messages.ResponseOp(response_txn=build_txn_response(result, messages.ResponseHeader()))
+    if isinstance(result, PutResult):
+        op.response_put.header.revision = result.revision
+        fill_put_response(op.response_put, result)
+    elif isinstance(result, RangeResult):
+        op.response_range.header.revision = result.revision
+        fill_range_response(op.response_range, result)
+    elif isinstance(result, DeleteRangeResult):
+        op.response_delete_range.header.revision = result.revision
+        fill_delete_range_response(op.response_delete_range, result)
+    else:
+        op.response_txn.header.SetInParent()
+        fill_txn_response(op.response_txn, result)

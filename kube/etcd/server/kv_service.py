@@ -5,13 +5,13 @@ from typing import Final
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
-    build_delete_range_response,
-    build_put_response,
-    build_range_response,
-    build_txn_response,
+    fill_delete_range_response,
+    fill_key_value,
+    fill_put_response,
+    fill_range_response,
+    fill_txn_response,
     parse_range_request,
     parse_txn_request,
-    to_key_value_messages,
 )
 from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
@@ -31,10 +31,12 @@ class KVService(GrpcService):
 
     async def range(self, request: messages.RangeRequest) -> messages.RangeResponse | bytes:
         result = await self.store.read(parse_range_request(request), serializable=request.serializable)
-        header = self.header(result.revision)
         if len(result.kvs) > LARGE_RANGE_KEY_COUNT:
-            return await encode_range_response(result, header)
-        return build_range_response(result, header)
+            return await encode_range_response(result, self.header(result.revision))
+        response = messages.RangeResponse()
+        self.fill_header(response.header, result.revision)
+        fill_range_response(response, result)
+        return response
 
     async def put(self, request: messages.PutRequest) -> messages.PutResponse:
         result = await self.store.put(
@@ -45,15 +47,24 @@ class KVService(GrpcService):
             ignore_value=request.ignore_value,
             ignore_lease=request.ignore_lease,
         )
-        return build_put_response(result, self.header(result.revision))
+        response = messages.PutResponse()
+        self.fill_header(response.header, result.revision)
+        fill_put_response(response, result)
+        return response
 
     async def delete_range(self, request: messages.DeleteRangeRequest) -> messages.DeleteRangeResponse:
         result = await self.store.delete_range(request.key, request.range_end, prev_kv=request.prev_kv)
-        return build_delete_range_response(result, self.header(result.revision))
+        response = messages.DeleteRangeResponse()
+        self.fill_header(response.header, result.revision)
+        fill_delete_range_response(response, result)
+        return response
 
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
-        result = await self.store.txn(parse_txn_request(request, self._max_txn_ops))
-        return build_txn_response(result, self.header(result.revision))
+        result = await self.store.execute_txn(parse_txn_request(request, self._max_txn_ops))
+        response = messages.TxnResponse()
+        self.fill_header(response.header, result.revision)
+        fill_txn_response(response, result)
+        return response
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
         await self.store.compact(request.revision)
@@ -69,8 +80,9 @@ async def encode_range_response(result: RangeResult, header: messages.ResponseHe
     messages.
     """
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
-    pieces += [
-        messages.RangeResponse(kvs=to_key_value_messages(batch)).SerializeToString()
-        async for batch in iter_batches_with_checkpoints(result.kvs, cost=2)
-    ]
+    async for batch in iter_batches_with_checkpoints(result.kvs, cost=2):
+        piece = messages.RangeResponse()
+        for kv in batch:
+            fill_key_value(piece.kvs.add(), kv)
+        pieces.append(piece.SerializeToString())
     return b"".join(pieces)

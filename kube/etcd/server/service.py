@@ -40,14 +40,17 @@ class GrpcService:
             if method.service == self.name
         }
 
-    def header(self, revision: int) -> messages.ResponseHeader:
+    def fill_header(self, header: messages.ResponseHeader, revision: int) -> None:
         store = self.store
-        return messages.ResponseHeader(
-            cluster_id=store.cluster_id,
-            member_id=store.member_id,
-            revision=revision,
-            raft_term=store.raft_term,
-        )
+        header.cluster_id = store.cluster_id
+        header.member_id = store.member_id
+        header.revision = revision
+        header.raft_term = store.raft_term
+
+    def header(self, revision: int) -> messages.ResponseHeader:
+        header = messages.ResponseHeader()
+        self.fill_header(header, revision)
+        return header
 
     async def build_current_response_header(self) -> messages.ResponseHeader:
         """Returns a response header with this member's current revision."""
