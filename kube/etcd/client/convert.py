@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeAlias
 
 from kube.etcd.protobuf import messages
+from kube.etcd.protobuf.optimistic_put import build_optimistic_put_request
 from kube.store.errors import EmptyKeyError
 from kube.store.kv import (
     ALL_KEYS_END,
@@ -28,6 +29,7 @@ from kube.store.kv import (
     TxnResult,
     prefix_end,
 )
+from kube.store.requests import OptimisticPut
 
 _OPERANDS: Final[Mapping[CompareTarget, str]] = {
     CompareTarget.VERSION: "version",
@@ -118,15 +120,9 @@ class EtcdMessageConverter:
 
     def to_optimistic_put_request(self, key: bytes, value: bytes, mod_revision: int, lease: int) -> Message:
         """A faster way to convert ``build_optimistic_put_txn``, which most writes of a cluster use."""
-        key = self.add_prefix_to_key(key)
-        request = messages.TxnRequest()
-        request.compare.add(key=key, target=CompareTarget.MOD, mod_revision=mod_revision)
-        put = request.success.add().request_put
-        put.key = key
-        put.value = value
-        put.lease = lease
-        request.failure.add().request_range.key = key
-        return request
+        return build_optimistic_put_request(
+            OptimisticPut(self.add_prefix_to_key(key), value, mod_revision, lease)
+        )
 
     def _to_compare_message(self, compare: Compare) -> Message:
         operand: dict[str, Any] = {_OPERANDS[compare.target]: compare.operand}

@@ -18,6 +18,7 @@ from kube.store.kv import (
     KeyValue,
     Op,
     OpResult,
+    OptimisticResult,
     Put,
     PutResult,
     Range,
@@ -111,6 +112,15 @@ def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
 
 
 # ---- results
+
+
+def to_txn_result(result: OptimisticResult, request: messages.TxnRequest) -> TxnResult:
+    """Returns the result of a transaction that was executed as an optimistic put."""
+    if result.succeeded:
+        return TxnResult(True, result.revision, (PutResult(result.revision),))
+    kvs = () if result.kv is None else (result.kv,)
+    current = RangeResult(kvs, len(kvs), False, result.revision)
+    return TxnResult(False, result.revision, (current,) if request.failure else ())
 
 
 def fill_key_value(message: messages.KeyValue, kv: KeyValue) -> None:

@@ -4,6 +4,7 @@ from typing import Final
 
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.etcd.protobuf import messages
+from kube.etcd.protobuf.optimistic_put import parse_optimistic_put_request
 from kube.etcd.server.convert import (
     fill_delete_range_response,
     fill_key_value,
@@ -12,6 +13,7 @@ from kube.etcd.server.convert import (
     fill_txn_response,
     parse_range_request,
     parse_txn_request,
+    to_txn_result,
 )
 from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
@@ -60,7 +62,12 @@ class KVService(GrpcService):
         return response
 
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
-        result = await self.store.execute_txn(parse_txn_request(request, self._max_txn_ops))
+        put = parse_optimistic_put_request(request)
+        if put is None:
+            result = await self.store.execute_txn(parse_txn_request(request, self._max_txn_ops))
+        else:
+            swapped = await self.store.optimistic_put(put.key, put.value, put.mod_revision, put.lease)
+            result = to_txn_result(swapped, request)
         response = messages.TxnResponse()
         self.fill_header(response.header, result.revision)
         fill_txn_response(response, result)
