@@ -46,7 +46,15 @@ class Client:
         if not result.succeeded:
             raise ValueError(f"{self.key(turn)!r} was there already")
 
+    async def update(self, turn: int) -> None:  # noqa: ARG002  # its key stays the same
+        """The API server's compare-and-swap."""
+        result = await self.store.optimistic_put(self.key(0), self.value, self.revision)
+        if not result.succeeded:
+            raise ValueError(f"{self.key(0)!r} was written by somebody else")
+        self.revision = result.revision
+
     async def cas(self, turn: int) -> None:  # noqa: ARG002  # its key stays the same
+        """The same write as a general transaction."""
         key = self.key(0)
         unchanged = Compare(key, CompareTarget.MOD, CompareResult.EQUAL, self.revision)
         result = await self.store.txn(Txn((unchanged,), (Put(key, self.value),), (Range(key),)))
@@ -65,6 +73,7 @@ class Client:
 OPS: dict[str, Callable[[Client, int], Coroutine[Any, Any, None]]] = {
     "put": Client.put,
     "create": Client.create,
+    "update": Client.update,
     "cas": Client.cas,
     "range": Client.range,
 }
