@@ -1,6 +1,7 @@
 """One connection, tested rule by rule (RFC 9113) with frames and without a socket."""
 
 import struct
+import weakref
 
 import pytest
 from hypothesis import given
@@ -446,3 +447,10 @@ def test_any_frames_are_taken_or_refused_but_nothing_else(pieces: list[tuple[int
     peer.send(*(frames.encode_frame(kind, flags, stream, payload) for kind, flags, stream, payload in pieces))
     if not peer.connection.closed:
         peer.connection.on_transport_lost()
+
+
+def test_an_answered_request_is_freed_without_the_garbage_collector() -> None:
+    peer = Peer()
+    receiver = weakref.ref(peer.open(1, END))
+    peer.connection.respond(peer.heard.pop(1).stream, HEAD, b"body", TAIL)
+    assert receiver() is None
