@@ -48,6 +48,8 @@ class BearerAuthenticator:
                 continue
             if found.audiences is not None or not audiences:
                 return found
+            if audiences == self.audiences:
+                return TokenAuthenticationResult(found.user, audiences, found.warning)
             if common := tuple(each for each in self.audiences if each in audiences):
                 return replace(found, audiences=common)
         raise InvalidCredentialsError(aggregate_error_messages(("invalid bearer token", *complaints)))

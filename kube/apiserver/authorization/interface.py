@@ -129,6 +129,8 @@ class UnionAuthorizer:
         undecided: tuple[AuthorizationVerdict, ...] = ()
         for authorizer in self.authorizers:
             verdict = authorizer.authorize(attributes)
+            if verdict is NO_OPINION:
+                continue
             if verdict.decision is _ALLOW or verdict.decision is Decision.DENY:
                 return verdict
             undecided += (verdict,)

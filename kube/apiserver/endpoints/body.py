@@ -5,7 +5,6 @@ and KEP-2885 for unknown and repeated fields.
 """
 
 import asyncio
-from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -71,11 +70,11 @@ class BodyReader:
         data, repeated = await self._to_json(
             body, content_type, expected.kind, expected.objects.max_nested_json_objects, stored
         )
-        decoded = await offload(partial(self._decode, data, expected, mode))
+        decoded = await offload(self._decode, data, expected, mode)
         if len(decoded.problems) > 1 and request_body_format(content_type) == "yaml":
             # Upstream sorts the keys when it converts YAML, which decides the order of the messages.
             data = await offload(_sort_json_keys, data)
-            decoded = await offload(partial(self._decode, data, expected, mode))
+            decoded = await offload(self._decode, data, expected, mode)
         if self._features is not LATEST and not expected.objects.must_name_kind:
             older = await offload(
                 gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
@@ -88,7 +87,7 @@ class BodyReader:
             raise serializer.unrecognized_body_error(
                 expected.kind, f"unexpected GroupVersion string: {version}", body
             )
-        if expected.objects.must_name_kind and not decoded.object.kind:
+        if not decoded.object.kind and expected.objects.must_name_kind:
             raise serializer.unrecognized_body_error(expected.kind, missing_kind_message(body), body)
         problems = (*repeated, *decoded.problems) if mode != serializer.IGNORE else ()
         if problems and mode == serializer.STRICT:
@@ -106,7 +105,7 @@ class BodyReader:
     async def read_delete_options(self, data: bytes, content_type: str) -> DeleteOptions:
         """Decodes the DeleteOptions in a request body. Raises ApiError 400, 415 or 422."""
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
-        return await offload(partial(_decode_delete_options, data))
+        return await offload(_decode_delete_options, data)
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
         """Returns the body as a Patch. Large YAML is parsed in a thread, so that it does not block the event
@@ -116,7 +115,7 @@ class BodyReader:
         """
         kind: Any = parse_patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
-            await offload(partial(enforce_body_limits, data))
+            await offload(enforce_body_limits, data)
             return Patch(type=kind, data=data)
         if len(data) <= MAX_YAML_BYTES_ON_LOOP:
             return Patch(type=kind, data=data)
@@ -140,7 +139,7 @@ class BodyReader:
         repeated: list[str] = []
         try:
             if media == "protobuf":
-                data = await offload(partial(_protobuf_to_json, data, stored))
+                data = await offload(_protobuf_to_json, data, stored)
             elif media == "yaml" and len(data) <= MAX_YAML_BYTES_ON_LOOP:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
@@ -152,7 +151,7 @@ class BodyReader:
             raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
             raise serializer.unrecognized_body_error(kind, error.answer, data) from None
-        await offload(partial(enforce_body_limits, data, max_nested_json_objects, stored))
+        await offload(enforce_body_limits, data, max_nested_json_objects, stored)
         return data, repeated
 
     def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.DecodeResult[Any]:
@@ -176,12 +175,12 @@ class BodyReader:
         """Checks that the object has the expected kind, and normalizes an equivalent apiVersion to the
         expected version.
         """
+        if obj.kind == expected.kind and obj.api_version == expected.api_version:
+            return obj
         if expected.objects.must_name_kind:
             if obj.api_version != expected.api_version:
                 raise _wrong_version_error(obj.api_version, expected)
-            if obj.kind != expected.kind:
-                raise kind_mismatch_error(obj, expected.kind, expected.api_version)
-            return obj
+            raise kind_mismatch_error(obj, expected.kind, expected.api_version)
         kind, api_version = obj.kind or expected.kind, obj.api_version or expected.api_version
         also = expected.also_accepts if isinstance(expected, Subresource) else ()
         # "/v1" is another spelling of "v1".
@@ -192,9 +191,7 @@ class BodyReader:
             api_version = expected.api_version
         if kind != expected.kind or api_version != expected.api_version:
             raise self._wrong_kind_error(api_version, kind, expected)
-        if obj.kind != kind or obj.api_version != api_version:
-            return replace(obj, kind=kind, api_version=api_version)
-        return obj
+        return replace(obj, kind=kind, api_version=api_version)
 
     def _wrong_kind_error(self, api_version: str, kind: str, expected: Row) -> ApiError:
         """Returns the 400 error for a body whose kind does not match the URL."""

@@ -118,7 +118,7 @@ class ResourceRequestHandler:
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await sort_for_table(route.resource.printer, result)
         now = self._clock.now()
-        response = await offload(partial(encode_result, result, route.resource, form, include, now))
+        response = await offload(encode_result, result, route.resource, form, include, now)
         document = None
         if request.audit is not None:
             document = await encode_for_audit(

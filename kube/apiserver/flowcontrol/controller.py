@@ -148,14 +148,13 @@ class FlowController:
 
         Raises RejectedError.
         """
-        level = flow.level
         waiter = None
-        if self._seats.try_acquire(level):
+        if self._seats.try_acquire(flow.level):
             flow.metrics.waits.recent.append(0.0)
         else:
             waiter = await self._wait_in_queue(flow)
         flow.metrics.dispatched.inc()
-        if level.steps:
+        if self._seats.steps:
             self._schedule_work_counter_reset()
         return waiter
 
@@ -164,14 +163,14 @@ class FlowController:
         # Take no concurrency seat here, because a stalled client would hold the seat forever.
         for piece in pieces:
             if not flow.level.exempt:
-                flow.level.pieces += 1
+                self._seats.pieces[flow.level] = self._seats.pieces.get(flow.level, 0) + 1
                 self._schedule_work_counter_reset()
             yield piece
 
     def _schedule_work_counter_reset(self) -> None:
         if not self._is_turn_scheduled:
             self._is_turn_scheduled = True
-            asyncio.get_running_loop().call_soon(self._reset_work_counters)
+            self._tasks.loop.call_soon(self._reset_work_counters)
 
     def _reset_work_counters(self) -> None:
         self._is_turn_scheduled = False

@@ -56,14 +56,6 @@ class PriorityLevel:
         self.rejects = False
         """Whether requests are rejected instead of queued when no seat is free."""
         self.queue = FairQueue()
-        self.steps = 0
-        """The amount of work in this event loop iteration. Starting a request counts as 1, and so does each
-        chunk of a long response.
-        """
-        self.pieces = 0
-        """The response chunks sent in this event loop iteration. The next iteration starts ``steps`` at this
-        count.
-        """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
@@ -87,6 +79,10 @@ class SeatAllocator:
         """
         self._is_crowded = False
         """Whether any priority level may have queued requests."""
+        self.steps: dict[PriorityLevel, int] = {}
+        """The work in this event loop iteration: requests started, and chunks of long responses."""
+        self.pieces: dict[PriorityLevel, int] = {}
+        """The response chunks sent in this event loop iteration. They count toward the next one's ``steps``."""
 
     def configure(self, configs: Iterable[PriorityLevelConfiguration]) -> Mapping[str, PriorityLevel]:
         """Applies the configurations and returns the levels by name. Running and queued requests are kept,
@@ -136,14 +132,13 @@ class SeatAllocator:
 
         If the result is True, call this method again in the next iteration.
         """
-        for level in self._levels.values():
-            level.steps, level.pieces = level.pieces, 0
+        self.steps, self.pieces = self.pieces, {}
         if self._is_crowded:
             self._grant_seats_to_waiters()
-        return any(level.steps for level in self._levels.values())
+        return bool(self.steps)
 
     def _has_capacity(self, level: PriorityLevel) -> bool:
-        if level.steps >= self._steps_per_turn:
+        if self.steps.get(level, 0) >= self._steps_per_turn:
             return False
         if level.exempt or level.in_use < level.limits.lower:
             return True
@@ -153,7 +148,8 @@ class SeatAllocator:
         if level.in_use >= level.limits.lower:
             self._committed += 1
         level.in_use += 1
-        level.steps += not level.exempt
+        if not level.exempt:
+            self.steps[level] = self.steps.get(level, 0) + 1
 
     def _grant_seats_to_waiters(self) -> None:
         for level in self._levels.values():

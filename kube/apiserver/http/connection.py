@@ -33,6 +33,7 @@ from kube.apiserver.http.framing import (
 )
 from kube.apiserver.http.messages import (
     MAX_REQUEST_TARGET_BYTES,
+    MAX_TARGET_BYTES_ON_LOOP,
     Handler,
     HandlerResponse,
     HttpRequest,
@@ -44,11 +45,13 @@ from kube.apiserver.http.messages import (
     StreamWriter,
     compute_piece,
     peek_body,
+    split_target,
     text_response,
 )
 from kube.apiserver.http.write_buffers import shrink_write_buffers
 from kube.base.clock import Clock
 from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.concurrency.offload import offload
 from kube.base.concurrency.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
@@ -357,7 +360,8 @@ class Connection(asyncio.Protocol):
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
                     response: HandlerResponse = text_response(status, _status_text(status))
                 else:
-                    await request.parse_long_url_in_thread()
+                    if len(request.target) > MAX_TARGET_BYTES_ON_LOOP:
+                        request.path, request.query = await offload(split_target, request.target)
                     response = await self.shared.handler(request)
                 if self._is_http_1_0 or not request.complete:
                     self._parser = None

@@ -1,6 +1,6 @@
 """Encodes HTTP/1.1 (RFC 9112) response headers, body chunks and forwarded request headers."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from email.utils import formatdate
 from http import HTTPStatus
 from typing import Final
@@ -21,7 +21,7 @@ def encode_chunk(piece: bytes) -> bytes:
 def encode_response_head(
     status: int,
     content_type: str,
-    headers: Collection[tuple[str, str]],
+    headers: Iterable[tuple[str, str]],
     *,
     length: int | None,
     close: bool,
@@ -34,36 +34,30 @@ def encode_response_head(
     Raises ValueError if a header contains a line break, which would allow header injection. Proxied headers
     may contain non-UTF-8 bytes as surrogate escapes.
     """
-    fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
-    if not fields.count("\n") == fields.count("\r") == len(headers):
-        broken = next(name for name, value in headers if "\n" in value or "\r" in value)
-        raise ValueError(f"the value of the header field {broken} has a line break")
-    parts = [
-        _encode_status_line(status, content_type),
-        _encode_date_header(int(now)),
-        fields.encode("utf-8", "surrogateescape"),
-    ]
-    if "\nCache-Control: " not in f"\n{fields}":
-        parts.append(b"Cache-Control: no-cache, private\r\n")
+    head = _format_first_lines(status, content_type, int(now))
+    cache_control = "Cache-Control: no-cache, private\r\n"
+    for name, value in headers:
+        field = f"{name}: {value}"
+        if "\n" in field or "\r" in field:
+            raise ValueError(f"the value of the header field {name} has a line break")
+        if name == "Cache-Control":
+            cache_control = ""
+        head += f"{field}\r\n"
+    head += cache_control
     if length is None:
         if chunked:
-            parts.append(b"Transfer-Encoding: chunked\r\n")
+            head += "Transfer-Encoding: chunked\r\n"
     elif status not in _STATUSES_WITHOUT_BODY:
-        parts.append(b"Content-Length: %d\r\n" % length)
-    parts.append(b"Connection: close\r\n\r\n" if close else b"\r\n")
-    return b"".join(parts)
-
-
-@memoize(256)
-def _encode_status_line(status: int, content_type: str) -> bytes:
-    kind = f"Content-Type: {content_type}\r\n" if content_type else ""
-    head = f"HTTP/1.1 {status} {_PHRASES.get(status, '')}\r\nServer: kube-actors\r\n{kind}"
+        head += f"Content-Length: {length}\r\n"
+    head += "Connection: close\r\n\r\n" if close else "\r\n"
     return head.encode("utf-8", "surrogateescape")
 
 
-@memoize(1)
-def _encode_date_header(second: int) -> bytes:
-    return f"Date: {formatdate(second, usegmt=True)}\r\n".encode()
+@memoize(32)
+def _format_first_lines(status: int, content_type: str, second: int) -> str:
+    kind = f"Content-Type: {content_type}\r\n" if content_type else ""
+    date = formatdate(second, usegmt=True)
+    return f"HTTP/1.1 {status} {_PHRASES.get(status, '')}\r\nServer: kube-actors\r\n{kind}Date: {date}\r\n"
 
 
 def encode_request_head(request: HttpRequest, *, without: str) -> bytes:

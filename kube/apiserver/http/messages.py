@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from functools import partial
 from itertools import chain
 from types import MappingProxyType
 from typing import Any, ClassVar, Final, Protocol
@@ -24,8 +23,8 @@ MAX_REQUEST_TARGET_BYTES: Final = 256 * 1024
 a kubectl command line.
 """
 
-_MAX_TARGET_BYTES_ON_LOOP: Final = 8 * 1024
-"""Request targets longer than this are decoded off the event loop."""
+MAX_TARGET_BYTES_ON_LOOP: Final = 8 * 1024
+"""The connection decodes longer request targets off the event loop."""
 
 MAX_PARAMETERS: Final = 10_000
 """The maximum number of query parameters, as in Go."""
@@ -113,7 +112,7 @@ class HttpRequest:
         self.upgrade = upgrade
         self.path: str
         self.query: Query
-        if len(target) <= _MAX_TARGET_BYTES_ON_LOOP:
+        if len(target) <= MAX_TARGET_BYTES_ON_LOOP:
             self.path, self.query = split_target(target)
         self.complete = False
         self.broken = False
@@ -143,11 +142,6 @@ class HttpRequest:
             yield
         finally:
             self.ends_with_client = False
-
-    async def parse_long_url_in_thread(self) -> None:
-        """Decodes a long request target off the event loop, setting `path` and `query`."""
-        if len(self.target) > _MAX_TARGET_BYTES_ON_LOOP:
-            self.path, self.query = await offload(partial(split_target, self.target))
 
     @property
     def is_from_loopback(self) -> bool:

@@ -12,6 +12,7 @@ from weakref import WeakValueDictionary
 from kube.base.concurrency.checkpoints import (
     DEFAULT_COST_MICROSECONDS,
     QUEUE,
+    CheckpointScheduler,
     Queue,
     Throttle,
     WriteCounter,
@@ -51,6 +52,8 @@ class Backpressure:
         """The references are weak, because a request can name any resource."""
         self._last_used: Throttle | None = None
         """Without this reference, each write of an unthrottled resource would create a throttle."""
+        self._scheduler: CheckpointScheduler | None = None
+        """Likewise, each request on a quiet loop would create a scheduler."""
         self._pod_creations = _WaitingWork(self, POD_CREATIONS, "controllers", ("pods",), "controllers")
         self._pod_syncs = _WaitingWork(self, POD_SYNCS, "pods", ("pods", POD_CREATIONS), "kubelets")
 
@@ -72,7 +75,7 @@ class Backpressure:
         elif is_write:
             queue = "writes"
             throttle = self._last_used = self.get_throttle(resource)
-        scheduler = get_checkpoint_scheduler()
+        scheduler = self._scheduler = get_checkpoint_scheduler()
         if scheduler.may_continue_without_yielding(_REQUEST_COST_MICROSECONDS, queue, throttle):
             return True
         flow = client, resource, subresource

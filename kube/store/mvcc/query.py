@@ -32,8 +32,7 @@ def execute_range(kv: KVStore, request: Range) -> RangeResult:
         or request.min_create_revision
         or request.max_create_revision
     )
-    sorted_ = request.sort_order is not SortOrder.NONE or request.sort_target is not SortTarget.KEY
-    if filtered or request.sort_order is not SortOrder.NONE or not limit:
+    if filtered or request.sort_order or not limit:
         kvs = kv.range(request.key, request.range_end, revision)
         count = len(kvs)
     else:
@@ -41,7 +40,7 @@ def execute_range(kv: KVStore, request: Range) -> RangeResult:
         count = kv.count(request.key, request.range_end, revision) if len(kvs) > limit else len(kvs)
     if filtered:
         kvs = _filter_by_revision(kvs, request)
-    if sorted_:
+    if request.sort_order or request.sort_target:
         kvs.sort(key=_SORT_KEYS[request.sort_target], reverse=request.sort_order is SortOrder.DESCEND)
     more = 0 < limit < len(kvs)
     if more:
