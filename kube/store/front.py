@@ -31,13 +31,23 @@ from kube.store.errors import (
     StoreError,
     TooManyRequestsError,
 )
+from kube.store.kv import Txn, TxnResult
 from kube.store.member import Input, Member, MemberConfig, MemberObserver, TransferLeadership
 from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.config import Config
 from kube.store.raft.messages import ConfChange
 from kube.store.raft.raft import Role
 from kube.store.raft.storage import StableStorage
-from kube.store.requests import PUT_GROWTH, AlarmAction, AlarmRequest, Request, only_removes_data
+from kube.store.requests import (
+    PUT_GROWTH,
+    AlarmAction,
+    AlarmRequest,
+    Request,
+    check_txn,
+    has_writes,
+    only_removes_data,
+    request_size,
+)
 from kube.store.subscriptions import Subscriptions
 from kube.store.transport import Transport
 
@@ -332,6 +342,14 @@ class StoreFrontend(MemberObserver, ABC):
                 raise result
             finally:
                 del result  # break the reference cycle between the exception's traceback and this frame
+        return result
+
+    async def execute_txn(self, txn: Txn, notes: Mapping[bytes, object] | None = None) -> TxnResult:
+        """Validates and executes a txn whose fields have their declared types, and whose puts have no notes."""
+        check_txn(txn, self.config.max_txn_ops)
+        if not has_writes(txn):
+            return (await self.wait_for_readable_member()).machine.read_txn(txn)
+        result: TxnResult = await self.propose(txn, request_size(txn), notes)
         return result
 
     def _start_proposal(self, proposal: PendingProposal) -> None:

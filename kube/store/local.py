@@ -54,9 +54,6 @@ from kube.store.requests import (
     OptimisticDelete,
     OptimisticPut,
     check_put,
-    check_txn,
-    has_writes,
-    request_size,
 )
 from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import Transport
@@ -136,16 +133,8 @@ class LocalStore(StoreClient):
 
     async def txn(self, txn: Txn) -> TxnResult:
         notes: dict[bytes, object] = {}
-        return await self.execute_txn(coerce_txn(txn, notes), notes)
-
-    async def execute_txn(self, request: Txn, notes: dict[bytes, object] | None = None) -> TxnResult:
-        """Like ``txn``, for a decoded request: its fields must have their declared types, and its puts no notes."""
-        check_txn(request, self._config.max_txn_ops)
-        if not has_writes(request):
-            return (await self.front.wait_for_readable_member()).machine.read_txn(request)
-        result = await self.front.propose(request, request_size(request), notes or None)
-        assert isinstance(result, TxnResult)
-        return result
+        request = coerce_txn(txn, notes)
+        return await self.front.execute_txn(request, notes or None)
 
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None

@@ -64,7 +64,7 @@ class KVService(GrpcService):
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
         put = parse_optimistic_put_request(request)
         if put is None:
-            result = await self.store.execute_txn(parse_txn_request(request, self._max_txn_ops))
+            result = await self.store.front.execute_txn(parse_txn_request(request, self._max_txn_ops))
         else:
             swapped = await self.store.optimistic_put(put.key, put.value, put.mod_revision, put.lease)
             result = to_txn_result(swapped, request)
