@@ -54,9 +54,6 @@ from kube.store.requests import (
     OptimisticDelete,
     OptimisticPut,
     check_put,
-    check_txn,
-    has_writes,
-    request_size,
 )
 from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import Transport
@@ -137,12 +134,7 @@ class LocalStore(StoreClient):
     async def txn(self, txn: Txn) -> TxnResult:
         notes: dict[bytes, object] = {}
         request = coerce_txn(txn, notes)
-        check_txn(request, self._config.max_txn_ops)
-        if not has_writes(request):
-            return (await self.front.wait_for_readable_member()).machine.read_txn(request)
-        result = await self.front.propose(request, request_size(request), notes or None)
-        assert isinstance(result, TxnResult)
-        return result
+        return await self.front.execute_txn(request, notes or None)
 
     def optimistic_put(
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
