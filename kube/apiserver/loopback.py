@@ -17,29 +17,36 @@ from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBackend
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Result
+from kube.apiserver.request_log import WRITES
 from kube.apiserver.storage.interface import EventSink
 from kube.apiserver.webhook.in_process import Handlers
+from kube.base.logging import USER, get_logger
 from kube.client.interface import NO_OPTIONS, Request, WatchHandle
 
 ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHENTICATED))
+_OTHER_LOOP: Final = (
+    "the cluster was started on another event loop, and runs only there. With pytest-asyncio, give the fixture "
+    'and its tests the same loop_scope, such as "session". From another thread, use '
+    "asyncio.run_coroutine_threadsafe, or kube.testing.KubeServer"
+)
 
 
 class _OptionValidatingBackend:
     """Validates and defaults a request's options as the HTTP layer would, then passes it to the running API server."""
 
-    def __init__(self, find: Callable[[], ApiServerInstance]) -> None:
+    def __init__(self, find: Callable[[Request], ApiServerInstance]) -> None:
         self._find = find
 
     def call(self, request: Request, *more: Any, **keywords: Any) -> Any:
-        instance = self._find()
+        instance = self._find(request)
         return instance.local.call(self._validate(instance, request), *more, **keywords)
 
     def watch(self, request: Request, *more: Any, **keywords: Any) -> Any:
-        instance = self._find()
+        instance = self._find(request)
         return instance.local.watch(self._validate(instance, request), *more, **keywords)
 
     def connect(self, request: Request, *more: Any, **keywords: Any) -> Any:
-        instance = self._find()
+        instance = self._find(request)
         return instance.local.connect(self._validate(instance, request), *more, **keywords)
 
     @staticmethod
@@ -74,16 +81,22 @@ class LoopbackBackend:
         self.entrance: NetworkListener | None = None
         self.webhook_handlers: Handlers = {}
         self.loop: asyncio.AbstractEventLoop | None = None
-        """The only event loop that may use this API, or None for any."""
+        """The event loop that should use this API, or None for any."""
+        self._has_warned = False
 
     def require_own_loop(self) -> None:
-        """Raises RuntimeError on another event loop, where a call would hang or corrupt the cluster's state."""
-        if self.loop is not None and self.loop is not asyncio.get_running_loop():
-            raise RuntimeError(
-                "the cluster was started on another event loop, and can be used only there. With pytest-asyncio, "
-                'give the fixture and its tests the same loop_scope, such as "session". From another thread, use '
-                "asyncio.run_coroutine_threadsafe, or kube.testing.KubeServer"
-            )
+        """Raises RuntimeError on another event loop, where a write would fail halfway."""
+        if self._is_on_other_loop():
+            raise RuntimeError(_OTHER_LOOP)
+
+    def warn_of_other_loop(self) -> None:
+        """For calls that can work on another event loop, although the cluster may stand still meanwhile."""
+        if self._is_on_other_loop() and not self._has_warned:
+            self._has_warned = True
+            get_logger(USER).warning(_OTHER_LOOP)
+
+    def _is_on_other_loop(self) -> bool:
+        return self.loop is not None and self.loop is not asyncio.get_running_loop()
 
     def attach_instance(self, instance: ApiServerInstance) -> None:
         self.instance = instance
@@ -135,8 +148,16 @@ class LoopbackBackend:
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         return await self._require_backend().connect(request, user, path)
 
-    def _require_instance(self) -> ApiServerInstance:
-        self.require_own_loop()
+    def _require_instance(self, request: Request) -> ApiServerInstance:
+        # Dry runs and reviews never reach the store.
+        if (
+            request.verb in WRITES
+            and not request.options.dry_run
+            and not request.resource.kind.endswith("Review")
+        ):
+            self.require_own_loop()
+        else:
+            self.warn_of_other_loop()
         if self.instance is None:
             raise service_unavailable("the API server is not running")
         return self.instance

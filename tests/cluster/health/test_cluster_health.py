@@ -226,10 +226,10 @@ async def test_a_waiting_pod_and_the_threads_of_a_full_pool_are_located():
     assert "threads in occupy (test_cluster_health.py:" in text
 
 
-async def test_a_cluster_refuses_calls_from_another_event_loop():
+async def test_a_cluster_refuses_changes_from_another_event_loop():
     async with kube.Cluster() as cluster:
         for call in (
-            lambda: cluster.client.list("pods"),
+            lambda: cluster.client.delete("node/node-0"),
             lambda: cluster.add_node("a"),
             cluster.health,
             cluster.stop,
@@ -237,3 +237,27 @@ async def test_a_cluster_refuses_calls_from_another_event_loop():
             with pytest.raises(RuntimeError, match=r"another event loop.*loop_scope"):
                 await asyncio.to_thread(asyncio.run, call())
         assert len(await cluster.client.list("nodes")) == 1
+
+
+def test_reads_from_another_event_loop_work_with_one_warning(caplog):
+    cluster = kube.Cluster()
+    with (
+        asyncio.Runner(loop_factory=asyncio.new_event_loop) as own,
+        asyncio.Runner(loop_factory=asyncio.new_event_loop) as other,
+    ):
+        own.run(cluster.start())
+        try:
+            assert [len(other.run(cluster.client.list("nodes"))) for _ in range(2)] == [1, 1]
+        finally:
+            own.run(cluster.stop())
+    assert caplog.text.count("another event loop") == 1
+
+
+async def test_a_nearly_full_disk_and_memory_are_unhealthy(tmp_path, monkeypatch):
+    monkeypatch.setattr("kube.cluster.health.host._MIN_FREE_DISK_BYTES", 1 << 62)
+    monkeypatch.setattr("kube.cluster.health.host._MAX_MEMORY_FRACTION", 0)
+    monkeypatch.setattr("kube.cluster.health.host._THREAD_SECONDS", 60)
+    async with kube.Cluster(data_dir=tmp_path) as cluster:
+        text = str(await cluster.health())
+    assert "[unhealthy] disk: it is nearly full" in text
+    assert "[unhealthy] memory: the process uses" in text
