@@ -115,6 +115,13 @@ def request_size(request: Request | Range) -> int:
     return _OVERHEAD
 
 
+def size_as_txn(put: OptimisticPut, *, get_on_failure: bool) -> int:
+    """Returns the ``request_size`` of the equivalent transaction."""
+    compare_size = len(put.key) + 8
+    get_size = len(put.key) + _OVERHEAD if get_on_failure else 0
+    return _OVERHEAD + compare_size + request_size(put) + get_size
+
+
 def estimate_added_bytes(request: Request) -> int:
     """Estimates how many bytes a request may add to the keyspace, for the quota check.
 

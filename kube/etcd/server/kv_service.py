@@ -18,6 +18,7 @@ from kube.etcd.server.convert import (
 from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
 from kube.store.local import LocalStore
+from kube.store.requests import size_as_txn
 
 LARGE_RANGE_KEY_COUNT: Final = 1_000
 """A range with more keys than this is encoded in batches."""
@@ -63,11 +64,11 @@ class KVService(GrpcService):
 
     async def txn(self, request: messages.TxnRequest) -> messages.TxnResponse:
         put = parse_optimistic_put_request(request)
-        if put is None:
+        if put is None or not put.key:
             result = await self.store.front.execute_txn(parse_txn_request(request, self._max_txn_ops))
         else:
-            swapped = await self.store.optimistic_put(put.key, put.value, put.mod_revision, put.lease)
-            result = to_txn_result(swapped, request)
+            size = size_as_txn(put, get_on_failure=bool(request.failure))
+            result = to_txn_result(await self.store.front.propose(put, size), request)
         response = messages.TxnResponse()
         self.fill_header(response.header, result.revision)
         fill_txn_response(response, result)

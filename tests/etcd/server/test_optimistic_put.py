@@ -6,8 +6,10 @@ import pytest
 
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.optimistic_put import parse_optimistic_put_request
+from kube.etcd.server.convert import parse_txn_request
 from kube.etcd.server.kv_service import KVService
-from kube.store.requests import OptimisticPut
+from kube.store.errors import RequestTooLargeError
+from kube.store.requests import OptimisticPut, request_size
 from tests.etcd.server.conftest import Serve
 
 UNCHANGED = {"key": b"a", "target": messages.Compare.MOD, "mod_revision": 2}
@@ -63,3 +65,13 @@ async def test_the_responses_equal_those_of_a_general_transaction(
         response = await optimistic.txn(swap(compare=[compare], failure=failure))
         assert response.succeeded is succeeds
         assert response == await general.txn(swap(compare=[compare, compare], failure=failure))
+
+
+@pytest.mark.parametrize("failure", [[GET], []], ids=["update", "create"])
+async def test_the_size_limit_is_that_of_a_general_transaction(serve: Serve, failure: list[object]) -> None:
+    request = swap(success=[{"request_put": {"key": b"a", "value": bytes(2000)}}], failure=failure)
+    service = KVService((await serve(max_request_bytes=request_size(parse_txn_request(request)))).store)
+    await service.txn(request)
+    request.success[0].request_put.value += b"!"
+    with pytest.raises(RequestTooLargeError):
+        await service.txn(request)
