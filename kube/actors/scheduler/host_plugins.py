@@ -72,9 +72,8 @@ class _GuardedPlugin:
         return result
 
     def _record_call(self, name: str, error: str) -> None:
-        if (
-            name == "events_to_register"
-        ):  # it is also called on a plugin that only validates the configuration
+        # This method is also called on a plugin that only validates the configuration.
+        if name == "events_to_register":
             return
         if not self._errors:
             register_part(self, None)

@@ -23,6 +23,7 @@ from kube.health.ledger import (
 from kube.health.locations import describe_error, describe_wait
 
 _CELL_COST_MICROSECONDS: Final = 5
+_LISTED_IN_OTHER_AREAS: Final = ("kubelet-", "store-")
 _RUNS: Final = "it runs, and keeps up with its work"
 
 
@@ -45,9 +46,7 @@ async def check_components(cluster: CheckedCluster, waits: WaitTracker, ledger: 
             top = cell.path.split("/")[1]
             if entry.status != "healthy":
                 ledger.entries["components", cell.path[1:]] = entry
-            elif cell.path[1:] == top and not top.startswith(
-                ("kubelet-", "store-")
-            ):  # these have other entries
+            elif cell.path[1:] == top and not top.startswith(_LISTED_IN_OTHER_AREAS):
                 ledger.entries["components", top] = entry
     for rule in cluster.list_faults():
         if rule.hits != (rule.spec.times or (1 if rule.spec.nth else None)):
@@ -88,9 +87,8 @@ def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
         entry.record("healthy", _RUNS)
         _judge_handler(cell, entry)
     if info.depth:
-        is_moving = info.depth * info.busy < max(
-            1, info.handled
-        )  # at its usual pace, it needs under a second
+        # At its usual pace, it needs under a second.
+        is_moving = info.depth * info.busy < max(1, info.handled)
         waits.judge(
             cell,
             entry,
