@@ -464,7 +464,7 @@ MUTANTS = (
     _of_administrators(
         "released-volumes-stay",
         "controllers/volume/local_path_provisioner.py",
-        "            if volume is not None and _queue_keys_for_released_volume(None, volume):",
+        "            if volume is not None and _should_delete(volume):",
         "            if False:",
         "the cluster converges once faults stop",
         controller="local-path-provisioner",

@@ -34,7 +34,7 @@ class Mutant:
     """Only the runs whose seeds are multiples of this number can find it."""
 
     def source(self) -> str:
-        text = (ROOT / "kube" / self.file).read_text()
+        text = (ROOT / "kube" / self.file).read_text(encoding="utf-8")
         if text.count(self.old) != 1:
             raise LookupError(f"{self.name}: {self.old!r} occurs {text.count(self.old)} times in {self.file}")
         return text.replace(self.old, self.new)
@@ -62,6 +62,7 @@ class _Finder(importlib.abc.MetaPathFinder):
     def __init__(self, mutant: Mutant) -> None:
         self.mutant = mutant
         self.used = False
+        self._source = mutant.source()  # during a run, its error would pass for the planted bug
 
     def find_spec(
         self, fullname: str, path: object, target: object = None
@@ -70,9 +71,7 @@ class _Finder(importlib.abc.MetaPathFinder):
             return None
         self.used = True
         file = str(ROOT / "kube" / self.mutant.file)
-        return importlib.util.spec_from_file_location(
-            fullname, file, loader=_Loader(file, self.mutant.source())
-        )
+        return importlib.util.spec_from_file_location(fullname, file, loader=_Loader(file, self._source))
 
 
 def hunt(mutant: Mutant, seeds: Iterable[int]) -> tuple[int, str] | None:

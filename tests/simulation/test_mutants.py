@@ -33,6 +33,11 @@ def test_there_are_enough_planted_bugs_and_each_has_a_seed() -> None:
     assert not without, "make mutants finds their seeds"
 
 
+def test_every_planted_bug_still_applies_to_its_file() -> None:
+    for mutant in mutants.MUTANTS:
+        assert mutant.new in mutant.source()
+
+
 def test_every_controller_has_a_planted_bug() -> None:
     planted = {mutant.controller for mutant in cluster_mutants.MUTANTS}
     assert set(controller_factories(ControllerSettings(root_ca=""))) - planted == set()
