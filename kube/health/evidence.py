@@ -22,6 +22,7 @@ _JUDGED_ELSEWHERE: Final = (
     "a call has not returned",
     "This call blocks",
     "the function keeps triggering itself",
+    "the function of the external metric",
     "failed to reload configuration",
     "cannot list or watch",
     "the cluster has failed",

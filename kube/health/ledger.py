@@ -12,6 +12,8 @@ GRACE_SECONDS: Final = 3.0
 """Trouble that is younger than this may be only a retry, or a cache that is catching up."""
 BACKLOG_SECONDS: Final = 10.0
 """How long work may wait in a queue."""
+START_SECONDS: Final = 15.0
+"""How long an object may take to become ready, in addition to the time that a pod's probes allow."""
 HUNG_SECONDS: Final = 30.0
 """How long one call of a user's function may take."""
 RECENT_SECONDS: Final = 60.0

@@ -18,7 +18,7 @@ from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
 from kube.cluster.health import rules
 from kube.cluster.health.interface import CheckedCluster
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
-from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Entry, Ledger, WaitTracker
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, START_SECONDS, Entry, Ledger, WaitTracker
 from kube.health.locations import locate_await
 from kube.sdk.client import Client
 from kube.why.answer import why
@@ -129,7 +129,7 @@ async def _explain_pod(client: Client, pod: Pod) -> str:
     for finding in answer.pod.findings[:2] if answer.pod else ():
         sentences.append(finding.text)
         sentences += (f"Its log ends with: {line}" for line in finding.lines[-1:])
-    return " ".join(sentences)
+    return ". ".join(each.removesuffix(".") for each in sentences)
 
 
 class _Review:
@@ -310,7 +310,7 @@ class _Review:
                 stalled = self._waits.measure(
                     (job.metadata.uid, job.metadata.resource_version), done=0, waiting=1
                 )
-                entry.record_trouble("it has no pod", stalled, rules.START_SECONDS)
+                entry.record_trouble("it has no pod", stalled, START_SECONDS)
 
     def _check_service(self, service: Service) -> None:
         entry, selector = self._open_entry(service), service.spec.selector.items()
@@ -335,7 +335,7 @@ class _Review:
                 entry.record_trouble(
                     finding.text,
                     rules.measure_age(service.metadata.creation_timestamp, self._now),
-                    rules.START_SECONDS,
+                    START_SECONDS,
                 )
         if pods:
             ready = sum(map(is_pod_ready, pods))

@@ -11,10 +11,8 @@ from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ContainerStateTerminated, Node, Pod
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.time import to_seconds
-from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, Entry
+from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, START_SECONDS, Entry
 
-START_SECONDS: Final = 15.0
-"""How long an object may take to become ready, in addition to the time that a pod's probes allow."""
 _STARTING_REASONS: Final = ("", "ContainerCreating", "PodInitializing")
 _MUST_BE_TRUE: Final = (*HEALTH_CONDITIONS, "AbleToScale", "ScalingActive", "Progressing")
 _MUST_BE_FALSE: Final = (

@@ -1,5 +1,6 @@
 """Cluster DNS and routing for Python processes, whose hook asks at each lookup and connection."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_network
 from typing import Final
@@ -16,6 +17,7 @@ from kube.cri.programs.listening_sockets import select_listening
 from kube.cri.programs.network import Address, Backend, HostRecord, to_pod_port
 from kube.cri.programs.ports import LOOPBACK, find_bind_error
 from kube.cri.programs.running import ProgramPod
+from kube.health.ledger import START_SECONDS
 
 _MAX_REMEMBERED: Final = 4096
 
@@ -93,8 +95,15 @@ class HookRoutes:
         for endpoint in route.endpoints:
             if await self._may_listen(*endpoint):
                 return True
-        self._log_refusal(key, route)
+        if not self._has_starting_pod(route):
+            self._log_refusal(key, route)
         return False
+
+    def _has_starting_pod(self, route: Route) -> bool:
+        """Without a readiness probe, a pod is an endpoint before it listens. Its clients just wait for it."""
+        since = asyncio.get_running_loop().time() - START_SECONDS
+        pods = self._view.programs_by_ip
+        return any(pod.added_at > since for ip, _ in route.endpoints for pod in pods.get(ip, ()))
 
     async def _may_listen(self, ip: str, port: int) -> bool:
         pods = tuple(self._view.programs_by_ip.get(ip, ()))

@@ -102,4 +102,6 @@ def describe_unadapted_rules(rules: Iterable[ImageRule]) -> str:
                 program = entry_points.find_executable(rule.argv[0], variables, rule.directory)
                 if not is_python_command([program, *rule.argv[1:]]):
                     images.append(rule.image)
-    return describe_unadapted(", ".join(images)) if images else ""
+    if not images:
+        return ""
+    return f"{describe_unadapted(', '.join(images))} Otherwise, pythonHook: false in a rule hides this line."

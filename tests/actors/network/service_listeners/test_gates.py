@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kube.actors.network.service_listeners import gates
 from kube.api.types.core_v1 import PodCondition, PodStatus
+from kube.health.ledger import START_SECONDS
 from tests.actors.network.service_listeners.world import WEB_IP, is_bound, service
 from tests.cri.programs.workloads import ask_name
 from tests.platforms import needs
@@ -125,3 +126,12 @@ async def test_a_client_that_starts_just_before_its_server_needs_no_retry(world,
         await world.serve(web)
         world.put(build_endpoints(ports[1]))
         assert await asyncio.get_running_loop().sock_recv(client, 9) == b"web"
+
+
+async def test_a_wait_with_the_hook_is_logged_only_if_the_server_is_overdue(world, web, ports, caplog):
+    world.put(build_endpoints(ports[1]))
+    address, *_ = await start_process(world, world.start_pod("a"), ports[0])
+    for age, is_logged in ((-1e6, False), (START_SECONDS, True)):
+        web.added_at = asyncio.get_running_loop().time() - age
+        assert await world.network.would_reset(address)
+        assert ("a connection was refused" in caplog.text) == is_logged
