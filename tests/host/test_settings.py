@@ -55,7 +55,7 @@ NOT_SETTINGS = {
         Load LoggedRequest NodeExplanation NodeRow ObjectList OptimisticResult Outage Outcome PodAnswer PodInfo
         PodStatusGroup Progress PutResult RangeResult Resource ResourceShortage ScenarioResult SchedulingDecision
         ShakeResult StepResult StoreStatus TxnResult WaitTimes WatchBatch WatchEvent WhyAnswer WhyFinding
-        WorkloadAnswer WorkloadResult Added Deleted Modified Synced Terminated""",
+        WorkloadAnswer WorkloadResult Added Deleted Modified Synced Terminated Health HealthCheck""",
 }
 ACCEPTED = {
     "the start refuses it": """ClusterConfig.replicas=negative ClusterConfig.manifests
