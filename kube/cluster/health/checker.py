@@ -25,7 +25,7 @@ class HealthChecker:
         *,
         started_at: float,
     ) -> None:
-        """``watcher`` is None on virtual time, where the state of the real host must not affect a run."""
+        """On virtual time, pass None as ``watcher``. That skips the host checks, so runs stay reproducible."""
         self._cluster = cluster
         self._evidence = evidence
         self._host = None if watcher is None else host.HostChecker(cluster.config, watcher, tasks)
