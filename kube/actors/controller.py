@@ -50,6 +50,9 @@ class _RequeueDelayExpired(Struct, frozen=True):
     """A timer message that says that a delayed key is ready to be reconciled."""
 
 
+CAUSE_PREFIX: Final = "reconcile "
+"""The name of a reconcile's cause continues with the controller's name, a space and the key."""
+
 LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
@@ -232,7 +235,7 @@ class ControllerActor(Actor[Message]):
                 self._backlog.causes.clear()
             # A key without a trigger would otherwise inherit the cause of this worker's previous key.
             CURRENT.set(self._causes.pop(key, None))
-            CURRENT.set(self.context.system.causes.create_cause(f"reconcile {self._name} {key}"))
+            CURRENT.set(self.context.system.causes.create_cause(f"{CAUSE_PREFIX}{self._name} {key}"))
             try:
                 result = await reconcile(key)
             except asyncio.CancelledError as error:

@@ -140,13 +140,14 @@ class Dashboard:
         )
         if not _ALLOWED_API_PATHS.fullmatch(request.path) and request.path not in lists:
             return text_response(404, "The dashboard does not serve this path.\n")
+        instance = self._cluster.loopback.instance
+        if instance is None or not instance.url:
+            raise service_unavailable("the API server is not running")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
         request.headers = CIMultiDict({"Accept": request.header("Accept"), "User-Agent": "dashboard"})
         administrator = self._cluster.kubeconfig().connection().client_certificate
         request.certificate = ssl.PEM_cert_to_DER_cert(administrator.decode())
-        if self._cluster.loopback.instance is None:
-            raise service_unavailable("the API server is not running")
-        return await self._cluster.loopback.instance.handler(request)
+        return await instance.handler(request)
 
     async def _handle_health(self, _: Query) -> object:
         return abridge_health(await self._cluster.health())

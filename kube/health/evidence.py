@@ -9,7 +9,7 @@ from weakref import WeakKeyDictionary
 
 from kube.base.clock import Clock, LoopClock, get_underlying_clock
 from kube.base.logging import WARNING_LISTENERS
-from kube.health.ledger import GRACE_SECONDS, RECENT_SECONDS, Ledger, shorten
+from kube.health.ledger import GRACE_SECONDS, RECENT_SECONDS, Ledger, Status, shorten
 from kube.health.locations import describe_error
 
 _MAX_REMEMBERED: Final = 50
@@ -30,6 +30,8 @@ _JUDGED_ELSEWHERE: Final = (
     "alarm",
 )
 """The beginnings of log events whose part has a check, which also notices when it recovers."""
+_LASTING: Final = ("a watch sink failed",)
+"""The beginnings of log events that end a part for good. Only the application knows whether it has replaced that part."""
 _ADVICE: Final = ("Warning: ", "the files of PersistentVolumes will be lost")
 
 
@@ -94,11 +96,12 @@ class Evidence:
             recent = [
                 (event, now - at, text)
                 for event, (at, text) in self._warnings.items()
-                if now - at < RECENT_SECONDS
+                if now - at < RECENT_SECONDS or event.startswith(_LASTING)
             ]
         for number, (event, age, text) in enumerate(sorted(recent), 1):
             detail = f"{event}: {text}" if text else event
-            ledger.open_entry("log", f"warning {number}").record("unhealthy", f"{detail} ({age:.0f} s ago)")
+            status: Status = "unhealthy" if age < RECENT_SECONDS else "not checked"
+            ledger.open_entry("log", f"warning {number}").record(status, f"{detail} ({age:.0f} s ago)")
         if not recent:
             ledger.open_entry("log", "warnings").record("healthy", "none in the last minute")
 

@@ -1,10 +1,11 @@
 """Warns of a reconcile function whose writes keep triggering its next call."""
 
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kube.apimachinery.json.changes import iter_changed_fields
 from kube.base.logging import USER, get_logger
 from kube.client.classes.codec import to_tree
 from kube.client.keys import meta_namespace_key
@@ -13,7 +14,6 @@ from kube.sdk.status.history import Write
 _CALLS: Final = 20
 """A key is observed after this many calls, so most cost nothing. It is reported after as many in a loop."""
 _MAX_CHANGES: Final = 256
-_SERVER_FIELDS: Final = ("metadata.resourceVersion", "metadata.generation", "metadata.managedFields")
 
 
 @dataclass
@@ -80,7 +80,7 @@ class HotLoopDetector:
                     changed[new.kind] = new
                 continue
             uid = new.metadata.uid
-            paths = list(_iter_changed_paths(to_tree(old), to_tree(new), ""))
+            paths = [path for path, _ in iter_changed_fields(to_tree(old), to_tree(new))]
             is_status = all(each.partition(".")[0] == "status" for each in paths)
             write = streak.writes.get(_identify_version(new))
             # A write that changes nothing returns another writer's version.
@@ -113,16 +113,3 @@ class HotLoopDetector:
 
 def _identify_version(obj: Any) -> tuple[str, str]:
     return obj.metadata.uid, obj.metadata.resource_version
-
-
-def _iter_changed_paths(old: Any, new: Any, path: str) -> Iterator[str]:
-    if old == new or path in _SERVER_FIELDS:
-        return
-    if isinstance(old, dict) and isinstance(new, dict):
-        for key in old | new:
-            yield from _iter_changed_paths(old.get(key), new.get(key), f"{path}.{key}" if path else key)
-    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for index, item in enumerate(old):
-            yield from _iter_changed_paths(item, new[index], f"{path}[{index}]")
-    else:
-        yield path

@@ -5,7 +5,7 @@ import os
 import signal
 import sys
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 
@@ -73,6 +73,18 @@ async def test_the_page_shows_a_stopped_leader_and_loads_without_a_quorum() -> N
         await browser.until(TEXT, "#mark", "unhealthy")
         await click(browser, "#mark", "unhealthy")
         await browser.until(TEXT, "#views [aria-pressed=true]", "Control plane")
+
+
+async def test_the_page_shows_why_the_cluster_has_stopped(caplog) -> None:
+    async with Cluster(nodes=2, **LOCAL) as cluster, showing_tab(cluster) as browser:
+        cluster.system.on_root_failed(OSError("the disk is gone"))
+        await browser.until(TEXT, "#findings", "the disk is gone")
+        await cluster.system.stop()
+        await browser.call("POST", "/refresh")
+        await browser.until(TEXT, "#findings", "the disk is gone")
+        with suppress(Exception):  # the stop reports the failure
+            await cluster.stop()
+    assert "pass listen=" not in caplog.text
 
 
 async def test_the_page_shows_a_watcher_that_stops_reading() -> None:

@@ -7,6 +7,7 @@ Lists come from the cache once it has reached the store's revision (KEP-2340).
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice, takewhile
 
 from msgspec.structs import replace
 
@@ -151,6 +152,14 @@ class Cacher:
     def peek_by_namespaced_name(self, path: str) -> StoredObjectVersion | None:
         """Returns the cached entry for ``namespace/name``, or for ``name`` if the resource is cluster-scoped."""
         return self._cache.get(self._cache.prefix + path.encode())
+
+    def list_recent_updates(
+        self, seconds: float, limit: int
+    ) -> list[tuple[StoredObjectVersion, StoredObjectVersion]]:
+        """Returns the versions before and after each update among the last ``limit`` changes, the newest first."""
+        since = self._clock.monotonic() - seconds
+        recent = takewhile(lambda each: each.time >= since, islice(reversed(self._cache.history), limit))
+        return [(each.prev, each.entry) for each in recent if each.prev and each.entry]
 
     @property
     def counts(self) -> WatchCacheStats:

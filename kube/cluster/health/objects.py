@@ -13,12 +13,20 @@ from kube.api.types.core_v1 import Pod, Service
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import controller_of, has_condition, is_controlled_by
 from kube.apiserver.loopback import ADMIN
-from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
+from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
-from kube.cluster.health import rules
+from kube.cluster.health import fights, rules
 from kube.cluster.health.interface import CheckedCluster
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
-from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, START_SECONDS, Entry, Ledger, WaitTracker
+from kube.health.ledger import (
+    GRACE_SECONDS,
+    HUNG_SECONDS,
+    RECENT_SECONDS,
+    START_SECONDS,
+    Entry,
+    Ledger,
+    WaitTracker,
+)
 from kube.health.locations import locate_await
 from kube.sdk.client import Client
 from kube.why.answer import why
@@ -26,6 +34,9 @@ from kube.why.services import explain_service, select_pods
 
 _WORKLOAD_KINDS: Final = (*ROLLOUT_KINDS, "Job", "CronJob")
 _WEBHOOK_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+_EVENTS: Final = ("", "events")
+_MAX_UPDATES_OF_A_KIND: Final = 1000
+_MAX_COMPARED_OBJECTS: Final = 10
 _OBJECT_COST_MICROSECONDS: Final = 10
 _READ_SECONDS: Final = 1.0
 _MAX_EXPLAINED_PODS: Final = 10
@@ -54,6 +65,7 @@ class ObjectChecker:
             self._waits.begin_check(clock.monotonic())
             review = _Review(self._cluster, objects, own, self._waits, self._started_at)
             await review.run()
+            await self._check_fights(own)
             await self._explain_pods(review.troubled_pods)
             self._ledger = own
             self._webhooks = [
@@ -78,7 +90,7 @@ class ObjectChecker:
         objects: defaultdict[str, list[Any]] = defaultdict(list)
         instance = self._api.loopback.instance
         assert instance is not None
-        caches = {name: cache for name, cache in instance.factory.list_caches() if name != ("", "events")}
+        caches = {name: cache for name, cache in instance.factory.list_caches() if name != _EVENTS}
         with suppress(TimeoutError):
             async with loop_lag_tolerant_timeout(_READ_SECONDS):
                 for cache in caches.values():
@@ -92,6 +104,20 @@ class ObjectChecker:
             detail = f"{len(stale)} kinds can't be read from the store, such as {stale[0]}"
             ledger.open_entry("workloads", "objects").record("not checked", detail)
         return objects
+
+    async def _check_fights(self, ledger: Ledger) -> None:
+        groups: list[list[fights.Update]] = []
+        instance = self._api.loopback.instance
+        for name, cache in [] if instance is None else list(instance.factory.list_caches()):
+            if name != _EVENTS and (
+                updates := cache.list_recent_updates(RECENT_SECONDS, _MAX_UPDATES_OF_A_KIND)
+            ):
+                groups += fights.group_frequent_updates(updates)
+                await checkpoint()
+        for group in sorted(groups, key=len, reverse=True)[:_MAX_COMPARED_OBJECTS]:
+            if (verdict := fights.judge_updates(group)) is not None:
+                _open_entry(ledger, group[0][1].object).record(*verdict)
+            await checkpoint()
 
     async def _explain_pods(self, troubled: list[tuple[Pod, str, Entry]]) -> None:
         """Replaces the short descriptions of pods with the findings of ``kube why``, as far as time allows."""
@@ -158,6 +184,7 @@ class _Review:
             (each.metadata.namespace, each.spec.scale_target_ref.name)
             for each in objects["HorizontalPodAutoscaler"]
         }
+        self._failed_nodes: set[str] = set()
         self._pods_by_label: defaultdict[tuple[str, str], list[Pod]] = defaultdict(list)
 
     async def run(self) -> None:
@@ -169,10 +196,6 @@ class _Review:
         for kind, objects in self._objects.items():
             if kind not in ("Pod", "Node"):
                 await self._check_kind(kind, objects)
-
-    def _open_entry(self, obj: Any) -> Entry:
-        name = f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/").removeprefix("default/")
-        return self._ledger.open_entry("workloads", f"{obj.kind} {name}")
 
     async def _check_nodes(self) -> None:
         leases = {
@@ -191,6 +214,8 @@ class _Review:
             for trouble in troubles:
                 self._ledger.open_entry("nodes", f"node {name}").record_trouble(*trouble)
             healthy += not troubles
+            if any(each.seconds >= each.limit for each in troubles):
+                self._failed_nodes.add(name)
         for name in sorted(set(running) - {each.metadata.name for each in nodes}):
             seconds = self._waits.measure(("node", name), done=0, waiting=1)
             self._ledger.open_entry("nodes", f"node {name}").record_trouble(
@@ -224,7 +249,7 @@ class _Review:
         for job in self._objects["Job"]:
             jobs[self._find_top_owner(job).metadata.uid].append(job)
         async for top in _iterate(list(tops.values())):
-            uid, entry = top.metadata.uid, self._open_entry(top)
+            uid, entry = top.metadata.uid, _open_entry(self._ledger, top)
             await self._check_pods(pods[uid], entry)
             if top.metadata.deletion_timestamp:
                 entry.record("healthy", "it is being deleted")
@@ -239,6 +264,15 @@ class _Review:
                 self._check_jobs(top, jobs[uid], pods[uid], entry)
             if ready := next(filter(is_pod_ready, pods[uid]), None):
                 self._check_readiness_is_evidence(ready, entry)
+            self._check_nodes_of(pods[uid], entry)
+
+    def _check_nodes_of(self, pods: list[Pod], entry: Entry) -> None:
+        """The pods of a dead node stay Ready until the node lifecycle controller notices it."""
+        for pod in pods if self._failed_nodes else ():
+            if pod.spec.node_name in self._failed_nodes and pod.status.phase == "Running":
+                detail = f"pod {pod.metadata.name} is on the unhealthy node {pod.spec.node_name}"
+                entry.record("not checked", f"{detail}, so its status may be out of date")
+                return
 
     def _check_rollout(self, top: Any, pods: list[Pod], entry: Entry) -> None:
         meta = top.metadata
@@ -313,7 +347,7 @@ class _Review:
                 entry.record_trouble("it has no pod", stalled, START_SECONDS)
 
     def _check_service(self, service: Service) -> None:
-        entry, selector = self._open_entry(service), service.spec.selector.items()
+        entry, selector = _open_entry(self._ledger, service), service.spec.selector.items()
         candidates = min((self._pods_by_label[each] for each in selector), key=len)
         pods = select_pods(service, candidates)
         if not pods:
@@ -346,17 +380,22 @@ class _Review:
         async for obj in _iterate(objects):
             if obj.metadata.deletion_timestamp:
                 if trouble := rules.find_stuck_deletion(obj, self._now):
-                    self._open_entry(obj).record_trouble(*trouble)
+                    _open_entry(self._ledger, obj).record_trouble(*trouble)
             elif kind not in _WORKLOAD_KINDS:
                 if isinstance(obj, CustomObject) and not is_status_current(obj):
                     seconds = self._waits.measure(
                         (obj.metadata.uid, obj.metadata.generation), done=0, waiting=1
                     )
-                    self._open_entry(obj).record_trouble(
+                    _open_entry(self._ledger, obj).record_trouble(
                         "its controller has not observed its last change", seconds, HUNG_SECONDS
                     )
                 for trouble in rules.iter_bad_conditions(obj, self._now):
-                    self._open_entry(obj).record_trouble(*trouble)
+                    _open_entry(self._ledger, obj).record_trouble(*trouble)
+
+
+def _open_entry(ledger: Ledger, obj: Any) -> Entry:
+    name = f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/").removeprefix("default/")
+    return ledger.open_entry("workloads", f"{obj.kind} {name}")
 
 
 async def _iterate(objects: Sequence[Any]) -> AsyncIterator[Any]:

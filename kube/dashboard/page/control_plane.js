@@ -1,9 +1,9 @@
 // The Control plane tab: the path of a write, what holds it up, and the tables of actors, members and watches.
 
-import { poll, read } from "./api.js";
+import { poll, read, Refused } from "./api.js";
 import { drawCharts } from "./charts.js";
 import { count, make, number, update } from "./dom.js";
-import { showHealth, showSilence } from "./health.js";
+import { refreshHealth, showHealth, showSilence } from "./health.js";
 
 const PAUSE = 1000;
 const MOST_NOTES = 4;
@@ -197,9 +197,10 @@ export function followControlPlane(section, signal) {
       const timeout = AbortSignal.timeout(10 * PAUSE);
       draw(await (await read("debug/control-plane", { signal: timeout })).json());
       section.classList.remove("stale");
-    } catch ({ message }) {
+    } catch (error) {
       section.classList.add("stale");
-      showSilence(message);
+      if (error instanceof Refused) await refreshHealth();
+      else showSilence(error.message);
     }
   }
   section.classList.add("stale");

@@ -45,13 +45,16 @@ export function showSilence(reason) {
   document.querySelector("#health details").hidden = true;
 }
 
+/** This works without the API server, so it can say why that has stopped. */
+export async function refreshHealth() {
+  try {
+    showHealth(await (await read("health", { signal: AbortSignal.timeout(TIMEOUT) })).json());
+  } catch ({ message }) {
+    showSilence(message);
+  }
+}
+
 /** Keeps the mark up to date until the signal aborts. The Control plane tab gets the health with its report. */
 export function followHealth(signal) {
-  poll(signal, async () => {
-    try {
-      showHealth(await (await read("health", { signal: AbortSignal.timeout(TIMEOUT) })).json());
-    } catch ({ message }) {
-      showSilence(message);
-    }
-  });
+  poll(signal, refreshHealth);
 }

@@ -203,6 +203,7 @@ const hasToken = takeToken();
 const lastTab = sessionStorage.getItem(STORED_TAB);
 showTab(hasToken && lastTab in VIEWS ? lastTab : "pods");
 if (hasToken) {
+  say("");
   const onConnection = (isConnected) => say(isConnected ? "" : "connecting…");
   start(plan, onConnection).catch(({ message }) => say(message));
   showVersion().catch(() => {});

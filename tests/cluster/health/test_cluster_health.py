@@ -206,6 +206,82 @@ async def test_a_controller_that_triggers_itself_and_a_stuck_deletion_are_named(
         assert "[unhealthy] Secret a: its deletion has been waiting" in str(await observe(cluster, 31))
 
 
+def create_enforcer(name, colour):
+    async def enforce(obj, client):
+        await asyncio.sleep(0.2)
+        if obj.metadata.labels.get("colour") != colour:
+            await client.patch(obj, {"metadata": {"labels": {"colour": colour}}})
+
+    return kube.Controller("secrets", enforce, name=name)
+
+
+@pytest.mark.parametrize(
+    ("rival", "expected"),
+    [
+        (
+            "b",
+            "[unhealthy] Secret a: the controller a and the controller b keep undoing each other's change of",
+        ),
+        ("a", "[not checked] Secret a: the controller a keeps switching"),
+    ],
+)
+@on_virtual_time
+async def test_controllers_that_fight_over_a_field_are_named_until_they_stop(rival, expected):
+    async with create_cluster() as cluster, create_enforcer("a", "crimson").running(cluster.client):
+        await cluster.client.apply([build_object("Secret", name) for name in "ab"])
+        async with create_enforcer(rival, "teal").running(cluster.client):
+            text = str(await observe(cluster, 10))
+        assert f"{expected} metadata.labels.colour" in text
+        assert "Secret b" in text
+        assert "crimson" not in text
+        assert "Secret" not in str(await observe(cluster, 61))
+
+
+@pytest.mark.parametrize(("writes", "status"), [(3, "healthy"), (5, "not checked")])
+@on_virtual_time
+async def test_a_controller_that_resets_a_clients_changes_raises_no_alarm(writes, status):
+    async with create_cluster() as cluster, create_enforcer("a", "crimson").running(cluster.client):
+        await cluster.client.create(build_object("Secret"))
+        for _ in range(writes):
+            await asyncio.sleep(1)
+            await cluster.client.patch("secret/a", {"metadata": {"labels": {"colour": "teal"}}})
+        assert (await observe(cluster, 1)).status == status
+
+
+@on_virtual_time
+async def test_a_call_that_sets_a_field_and_resets_it_is_no_fight():
+    async def work(obj, client):
+        for state in ("busy", "idle"):
+            await client.patch("configmap/progress", {"data": {"state": state}})
+        return 1
+
+    manifests = [build_object("Secret"), build_object("ConfigMap", "progress")]
+    async with (
+        create_cluster(manifests=manifests) as cluster,
+        kube.Controller("secrets", work).running(cluster.client),
+    ):
+        assert str(await observe(cluster, 20.5)) == "healthy"
+
+
+@on_virtual_time
+async def test_a_workload_on_a_dead_node_is_not_healthy():
+    async with create_cluster(manifests=WEB) as cluster:
+        await cluster.client.wait_for("deployment/web")
+        node = (await cluster.client.list("pods"))[0].spec.node_name
+        await cluster.kill_node(node)
+        (check,) = [each for each in (await cluster.health()).checks if each.name == "Deployment web"]
+        assert check.status == "not checked"
+        assert f"on the unhealthy node {node}" in check.detail
+
+
+@on_virtual_time
+async def test_a_store_watch_whose_sink_has_failed_does_not_turn_healthy():
+    async with create_cluster() as cluster:
+        await cluster.store.watch(b"a", sink=lambda _: 1 / 0)
+        await cluster.store.put(b"a", b"")
+        assert "[not checked] warning 1: a watch sink failed" in str(await observe(cluster, 120))
+
+
 async def test_a_waiting_pod_and_the_threads_of_a_full_pool_are_located():
     released = threading.Event()
 
