@@ -188,6 +188,7 @@ def up(machine: Machine) -> str:
     """The log, the audit log, and the pages of the dashboard. Its page with a pod's log is that of kubectl logs."""
     address, _, token = machine.facts["dashboard"].partition("/#token=")
     pages = {
+        "/health": "",
         "/kinds": "",
         "/secrets": "",
         "/services": "",
