@@ -55,3 +55,4 @@ async def test_a_minutes_block_taints_nobody(cluster, clock):
         return (UNREACHABLE, "NoExecute") in await taints(cluster, "b")
 
     await cluster.until(noticed, "the end of b, which is not heard of any more")
+    clock.stop()  # the cluster's fixture closes first, and would report the clock's timer as a leak
