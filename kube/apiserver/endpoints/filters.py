@@ -57,7 +57,7 @@ from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock
+from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
@@ -215,19 +215,20 @@ class ReportingFilters:
     def __init__(self, metrics: RequestMetrics, access: AuthnAuthzMetrics, clock: Clock) -> None:
         self._metrics = metrics
         self._access = access
-        self._clock = clock
+        # uvloop's time stands still during an iteration, so a request that never waits would take no time.
+        self._stopwatch = get_time_function_for_metrics(clock)
         self._log = get_logger(__name__)
 
     async def record_metrics(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         request, info, observation = exchange.request, exchange.info, exchange.observation
-        started = self._clock.monotonic()
+        started = self._stopwatch()
         in_flight = self._metrics.increment_in_flight_gauge(info)
         try:
             response = await inner(exchange)
         finally:
             in_flight.dec()
             self._access.record_authz_decision(observation.decisions)
-        seconds = self._clock.monotonic() - started
+        seconds = self._stopwatch() - started
         if request.served:
             self._metrics.record_response(info, request, response, seconds, observation.waited)
         if self._log.is_enabled_for(logging.DEBUG):

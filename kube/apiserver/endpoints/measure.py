@@ -148,7 +148,7 @@ class RequestMetrics:
         found.total.inc()
         found.duration.recent.append(seconds)
         if found.own_duration is not None:
-            found.own_duration.recent.append(seconds - waited)
+            found.own_duration.recent.append(max(0.0, seconds - waited))
         if found.open is not None:
             found.open.inc()
             request.ended.append(found.open.dec)

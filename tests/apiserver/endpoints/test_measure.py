@@ -1,5 +1,6 @@
 """Metrics of requests have upstream's labels, and count what upstream counts."""
 
+import asyncio
 import re
 from contextlib import suppress
 
@@ -7,6 +8,7 @@ import pytest
 from msgspec import Struct
 from multidict import CIMultiDict
 
+from kube import Client, Cluster
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authorization.interface import (
@@ -160,3 +162,21 @@ def test_requests_that_get_no_seat_count_as_terminated():
     text = metrics.render().decode()
     for name in ("request_terminations_total", "request_total"):
         assert re.search(rf'apiserver_{name}\{{code="429".*resource="configmaps".*\}} 1\.0', text)
+
+
+def test_a_request_that_never_waits_has_a_duration_on_uvloop():
+    uvloop = pytest.importorskip("uvloop")
+
+    async def main():
+        async with (
+            Cluster(listen=("127.0.0.1", 0)) as cluster,
+            Client.from_kubeconfig(cluster.kubeconfig()) as client,
+        ):
+            for _ in range(2):
+                await client.get("namespace/default")
+            return cluster.metrics.render().decode()
+
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        text = runner.run(main())
+    (seconds,) = re.findall(r'apiserver_request_duration_seconds_sum\{.*"namespaces".*"GET".*\} (\S+)', text)
+    assert round(1000 * float(seconds), 6) % 1, "it is a whole number of milliseconds"
