@@ -61,6 +61,7 @@ def build_job(name: str, task: str, text: str) -> dict[str, Any]:
             "backoffLimit": 1,
             "ttlSecondsAfterFinished": KEEP_SECONDS,
             # A pod that was lost in a crash of the service has this exit code, and is not a failed attempt.
+            # So has one that exceeds a memory limit: if you set a limit, remove this rule, or it is retried forever.
             "podFailurePolicy": {
                 "rules": [{"action": "Ignore", "onExitCodes": {"operator": "In", "values": [137]}}]
             },

@@ -1,7 +1,7 @@
 """Connects in-process components to the process's API server."""
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -31,19 +31,32 @@ _OTHER_LOOP: Final = (
 )
 
 
+async def _explain_other_loop(read: Awaitable[Any]) -> Any:
+    """A read on another event loop works until it must wait for the cluster. asyncio's error then has no remedy."""
+    try:
+        return await read
+    except RuntimeError as error:
+        raise RuntimeError(_OTHER_LOOP) from error
+
+
 class _OptionValidatingBackend:
     """Validates and defaults a request's options as the HTTP layer would, then passes it to the running API server."""
 
-    def __init__(self, find: Callable[[Request], ApiServerInstance]) -> None:
+    def __init__(
+        self, find: Callable[[Request], ApiServerInstance], is_on_other_loop: Callable[[], bool]
+    ) -> None:
         self._find = find
+        self._is_on_other_loop = is_on_other_loop
 
     def call(self, request: Request, *more: Any, **keywords: Any) -> Any:
         instance = self._find(request)
-        return instance.local.call(self._validate(instance, request), *more, **keywords)
+        work = instance.local.call(self._validate(instance, request), *more, **keywords)
+        return _explain_other_loop(work) if self._is_on_other_loop() else work
 
     def watch(self, request: Request, *more: Any, **keywords: Any) -> Any:
         instance = self._find(request)
-        return instance.local.watch(self._validate(instance, request), *more, **keywords)
+        work = instance.local.watch(self._validate(instance, request), *more, **keywords)
+        return _explain_other_loop(work) if self._is_on_other_loop() else work
 
     def connect(self, request: Request, *more: Any, **keywords: Any) -> Any:
         instance = self._find(request)
@@ -131,7 +144,8 @@ class LoopbackBackend:
         """Returns the backend for ``Cluster.client``. Its requests are logged and subject to fault injection,
         like HTTP requests.
         """
-        return InterceptedBackend(_OptionValidatingBackend(self._require_instance), self.interceptor)
+        backend = _OptionValidatingBackend(self._require_instance, self._is_on_other_loop)
+        return InterceptedBackend(backend, self.interceptor)
 
     def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = ""

@@ -30,6 +30,6 @@ def test_the_commands_in_the_error_recover_the_cluster(tmp_path, monkeypatch):
             file.write_bytes(content)
         with pytest.raises(DataDirectoryError, match="--salvage") as caught:
             asyncio.run(start_and_apply())
-    for command in str(caught.value).splitlines()[-2:]:
+    for command in str(caught.value).splitlines()[-3:-1]:
         subprocess.run([sys.executable, "-m", *shlex.split(command)], check=True)
     asyncio.run(start_and_apply(data_dir="data-restored"))

@@ -389,18 +389,22 @@ def _describe_salvage(path: Path, stored: StoreMetadataFile, rng: random.Random,
         for member in stored.members
     }
     best = max(positions, key=positions.__getitem__)
+    sequel = "Then start with the new directory."
     if (path / "nodes").is_dir():
-        advice += f" After a restore, copy {path / 'nodes'} into the new directory, because it has the files of volumes."
+        sequel = f"Then copy {path / 'nodes'}, which has the files of volumes, into the new directory, and start with that."
     restore = (
         f"--data-dir {shlex.quote(f'{path.absolute()}-restored')} --replicas {len(stored.members)} "
         "--bump-revision 1000000000 --mark-compacted"
     )
     if positions[best] == (0, 0):
-        return f"{advice} Nothing here can be read, so you need a backup:\n  kube store snapshot restore FILE {restore}"
+        return (
+            f"{advice} Nothing here can be read, so you need a backup:\n"
+            f"  kube store snapshot restore FILE {restore}\n{sequel}"
+        )
     return (
         f"{advice} Unless you have a newer backup, these commands recover the most, into a new directory:\n"
         f"  kube store snapshot save salvaged.db --data-dir {shlex.quote(str(path))} --member {best:x} --salvage\n"
-        f"  kube store snapshot restore salvaged.db {restore}"
+        f"  kube store snapshot restore salvaged.db {restore}\n{sequel}"
     )
 
 

@@ -315,7 +315,7 @@ async def test_a_cluster_refuses_changes_from_another_event_loop():
         assert len(await cluster.client.list("nodes")) == 1
 
 
-def test_reads_from_another_event_loop_work_with_one_warning(caplog):
+def test_reads_from_another_event_loop_work_with_one_warning_unless_they_must_wait(caplog):
     cluster = kube.Cluster()
     with (
         asyncio.Runner(loop_factory=asyncio.new_event_loop) as own,
@@ -324,6 +324,8 @@ def test_reads_from_another_event_loop_work_with_one_warning(caplog):
         own.run(cluster.start())
         try:
             assert [len(other.run(cluster.client.list("nodes"))) for _ in range(2)] == [1, 1]
+            with pytest.raises(RuntimeError, match=r"another event loop.*loop_scope"):
+                other.run(cluster.client.wait_for("podtemplate/a"))  # its watch cache has yet to start
         finally:
             own.run(cluster.stop())
     assert caplog.text.count("another event loop") == 1

@@ -63,7 +63,7 @@ def test_the_commands_in_the_error_recover_the_longest_intact_log(tmp_path, monk
         flip_bit(path, member, "*.wal", b"key-%03d" % number)
     with pytest.raises(DataDirectoryError, match="acknowledged writes may be lost") as raised:
         asyncio.run(read(path, replicas))
-    for command in str(raised.value).splitlines()[-2:]:
+    for command in str(raised.value).splitlines()[-3:-1]:
         done = CliRunner().invoke(snapshot, shlex.split(command)[3:])
         assert done.exit_code == 0, done.output
     recovered = list(asyncio.run(read(tmp_path / "my data-restored", replicas)))
