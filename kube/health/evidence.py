@@ -101,7 +101,7 @@ class Evidence:
         for number, (event, age, text) in enumerate(sorted(recent), 1):
             detail = f"{event}: {text}" if text else event
             status: Status = "unhealthy" if age < RECENT_SECONDS else "not checked"
-            ledger.open_entry("log", f"warning {number}").record(status, f"{detail} ({age:.0f} s ago)")
+            ledger.open_entry("log", f"logged warning {number}").record(status, f"{detail} ({age:.0f} s ago)")
         if not recent:
             ledger.open_entry("log", "warnings").record("healthy", "none in the last minute")
 

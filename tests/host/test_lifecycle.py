@@ -224,6 +224,16 @@ async def test_no_write_is_acknowledged_after_the_data_directory_was_deleted(rep
         await write_after_deleting()
 
 
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows does not delete open files")
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_an_idle_store_reports_a_deleted_data_directory_when_it_stops(is_deleted, tmp_path, caplog):
+    async with open_store(tmp_path / "data") as store:
+        await store.put(b"key", b"value")
+        if is_deleted:
+            shutil.rmtree(tmp_path / "data")
+    assert ("has lost files" in caplog.text) == is_deleted
+
+
 def test_waiting_for_a_version_raises_what_stopped_the_informer():
     async def main():
         async with (

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 import msgspec
 
 from kube.api.releases.features import LATEST, EnabledFeatureGates
-from kube.apimachinery.errors import method_not_allowed
+from kube.apimachinery.errors import method_not_allowed, service_unavailable
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.health import HealthChecks, version_document
 from kube.apiserver.endpoints.zpages import ZPages
@@ -66,7 +66,10 @@ class ControlPlaneReportHandler:
         return self._respond if request.path == self.PATH else None
 
     async def _respond(self) -> HttpResponse:
-        render = self._get_renderer()
+        try:
+            render = self._get_renderer()
+        except OSError as error:  # its module is imported now, which needs a file descriptor
+            raise service_unavailable(f"the report can't be loaded: {error.strerror}") from None
         return _indented_json_response(await render())
 
     def served_paths(self) -> list[str]:

@@ -35,6 +35,10 @@ class HealthChecker:
 
     async def check(self) -> Health:
         cluster, ledger = self._cluster, Ledger()
+        if (failure := cluster.system.failure) is not None:  # it comes first, because it explains the others
+            ledger.open_entry("components", "cluster").record(
+                "unhealthy", f"it has stopped: {describe_error(failure)}"
+            )
         self._waits.begin_check(asyncio.get_running_loop().time())
         began = cluster.system.stopwatch()
         with _checking(ledger, "store"):

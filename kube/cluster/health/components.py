@@ -20,7 +20,7 @@ from kube.health.ledger import (
     Ledger,
     WaitTracker,
 )
-from kube.health.locations import describe_error, describe_wait
+from kube.health.locations import describe_wait
 
 _CELL_COST_MICROSECONDS: Final = 5
 _LISTED_IN_OTHER_AREAS: Final = ("kubelet-", "store-")
@@ -29,10 +29,6 @@ _RUNS: Final = "it runs, and keeps up with its work"
 
 async def check_components(cluster: CheckedCluster, waits: WaitTracker, ledger: Ledger) -> None:
     system, config = cluster.system, cluster.config
-    if system.failure is not None:
-        ledger.open_entry("components", "cluster").record(
-            "unhealthy", f"it has stopped: {describe_error(system.failure)}"
-        )
     cells = system.components.cells
     expected = {"api-server": True, "scheduler": config.scheduler, "controller-manager": config.controllers}
     for name, is_expected in expected.items():

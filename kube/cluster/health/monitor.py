@@ -1,6 +1,7 @@
 """Owns what a running cluster needs for its health checks, and starts each piece when it is first needed."""
 
 import asyncio
+import errno
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -11,6 +12,7 @@ from kube.base.clock import StallTolerantClock
 from kube.base.concurrency.offload import import_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.on_demand import LazyModule
+from kube.base.process.descriptors import describe_shortage
 from kube.health.blocked_loop import BlockedLoopReporter
 from kube.health.evidence import Evidence
 from kube.health.ledger import Health, HealthCheck
@@ -90,7 +92,10 @@ class HealthMonitor:
             self._watch_loop(self._cluster)
             try:
                 await import_in_thread("kube.cluster.health.checker")
-            except OSError as error:  # for example, there is no free file descriptor
+            except OSError as error:
+                if error.errno == errno.EMFILE:
+                    check = HealthCheck("host", "file descriptors", "unhealthy", describe_shortage())
+                    return Health("unhealthy", (check,))
                 return build_failed_health(f"it can't load its health checks: {error}")
             self._checker = checker.HealthChecker(
                 self._cluster, self.evidence, self._watcher, self._tasks, started_at=self._started_at

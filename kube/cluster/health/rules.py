@@ -11,7 +11,7 @@ from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ContainerStateTerminated, Node, Pod
 from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.apimachinery.time import to_seconds
-from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, START_SECONDS, Entry
+from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, START_SECONDS, Entry, Status
 
 _STARTING_REASONS: Final = ("", "ContainerCreating", "PodInitializing")
 _MUST_BE_TRUE: Final = (*HEALTH_CONDITIONS, "AbleToScale", "ScalingActive", "Progressing")
@@ -122,9 +122,8 @@ def iter_bad_conditions(obj: Any, now: float) -> Iterator[Trouble]:
             continue  # the pods are judged instead
         is_failure = kind in _MUST_BE_FALSE and status == "True"
         if is_failure or (kind in _MUST_BE_TRUE and status != "True"):
-            detail = (
-                f"{kind} is {status}: {each.get('message') or each.get('reason') or 'no reason is given'}"
-            )
+            reason = each.get("message") or each.get("reason") or "no reason is given"
+            detail = f"its condition {kind} is {status}: {reason}"
             try:
                 seconds = measure_age(each.get("lastTransitionTime") or obj.metadata.creation_timestamp, now)
             except (TypeError, ValueError):
@@ -155,7 +154,8 @@ def judge_rollout(
     ):
         entry.record("healthy", f"its rollout advances, and {detail}")
     elif entry.details or any(each.metadata.deletion_timestamp for each in pods):
-        entry.record("unhealthy" if entry.status == "unhealthy" else "not checked", detail)
+        status: Status = "unhealthy" if entry.status == "unhealthy" else "not checked"
+        entry.record(status, f"its rollout is unfinished, and {detail}")
     else:
         limit = START_SECONDS + (workload.spec.min_ready_seconds or 0)
         entry.record_trouble(f"its rollout is unfinished, and {detail}", stalled_seconds, limit)

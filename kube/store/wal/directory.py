@@ -13,11 +13,13 @@ import shutil
 import stat
 import zlib
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from kube.base.chance import SeededRandom
+from kube.base.logging import USER, get_logger
 from kube.store import codec
 from kube.store.codec import CodecError
 from kube.store.errors import CorruptError
@@ -336,8 +338,17 @@ def _lock_and_open_store_directory(
         snapshots,
         path=str(path),
         shared=len(storages) > 1,
-        on_close=disk.close,
+        on_close=partial(_release_directory, disk, path.absolute()),
     )
+
+
+def _release_directory(disk: OsDisk, path: Path) -> None:
+    """A store notices the loss of its files only at a write, so an idle one would end as if they were saved."""
+    disk.close()
+    if not os.path.lexists(path / STORE_FILE):
+        get_logger(USER).error(
+            f"the data directory {path} has lost files while the store was running: put them back, or restore a backup"
+        )
 
 
 @contextlib.contextmanager

@@ -1,6 +1,8 @@
 """``Cluster.health`` names what is broken, with its cause, and raises no alarm for ordinary work."""
 
 import asyncio
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, suppress
@@ -14,6 +16,7 @@ from kube.simulation.loop import run
 from tests.cluster.harness import on_virtual_time
 from tests.host.callbacks import ROWS
 from tests.host.trial import WEB, Trial, build_pod
+from tests.platforms import needs
 
 pytestmark = pytest.mark.long
 
@@ -279,7 +282,7 @@ async def test_a_store_watch_whose_sink_has_failed_does_not_turn_healthy():
     async with create_cluster() as cluster:
         await cluster.store.watch(b"a", sink=lambda _: 1 / 0)
         await cluster.store.put(b"a", b"")
-        assert "[not checked] warning 1: a watch sink failed" in str(await observe(cluster, 120))
+        assert "[not checked] logged warning 1: a watch sink failed" in str(await observe(cluster, 120))
 
 
 async def test_a_waiting_pod_and_the_threads_of_a_full_pool_are_located():
@@ -329,6 +332,31 @@ def test_reads_from_another_event_loop_work_with_one_warning_unless_they_must_wa
         finally:
             own.run(cluster.stop())
     assert caplog.text.count("another event loop") == 1
+
+
+WITHOUT_DESCRIPTORS = """
+import asyncio, contextlib, os, resource
+from kube import Cluster
+
+async def main():
+    async with Cluster() as cluster:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+        with contextlib.ExitStack() as files:
+            with contextlib.suppress(OSError):
+                while True:
+                    files.enter_context(open(os.devnull))
+            print(await cluster.health())
+
+asyncio.run(main())
+"""
+
+
+@needs.signals
+def test_the_first_check_names_a_lack_of_descriptors_although_it_cannot_import_its_code():
+    done = subprocess.run(
+        [sys.executable, "-c", WITHOUT_DESCRIPTORS], capture_output=True, text=True, check=True
+    )
+    assert "[unhealthy] file descriptors: too many open files: raise the limit of 256" in done.stdout
 
 
 async def test_a_nearly_full_disk_and_memory_are_unhealthy(tmp_path, monkeypatch):
