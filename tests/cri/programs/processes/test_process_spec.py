@@ -19,8 +19,8 @@ IMAGE = {**COMMAND, "host_image": True}
 APP = {"app": "main:app"}
 
 
-def build(fields, **container):
-    mounts = (Mount("/data", "/host"),)
+def build(fields, source="/host", **container):
+    mounts = (Mount("/data", source),)
     config = ContainerConfig("main", "web", "", ports=(("", 80),), mounts=mounts, **container)
     rule = ImageRule(image="web", **fields)
     return ProcessSpec(
@@ -57,14 +57,17 @@ def test_each_kind_gets_only_its_variables(monkeypatch, fields, names):
 @pytest.mark.parametrize(
     ("fields", "words", "directory"),
     [
-        (COMMAND, ["/data", "/host"], ""),
-        (IMAGE, ["/host", "/host"], str(Path("/host"))),
+        (COMMAND, ["/data", "HOST"], ""),
+        (IMAGE, ["HOST", "HOST"], "HOST"),
         (APP, ["main:app", "/data"], ""),
     ],
 )
-def test_only_a_host_image_has_the_containers_paths_in_its_rule(fields, words, directory):
-    spec = build(fields, args=("/data",), working_dir="/data")
-    assert (spec.command[-2:], spec.directory) == (words, directory)
+def test_only_a_host_image_has_the_containers_paths_in_its_rule(fields, words, directory, tmp_path):
+    source = str(tmp_path / "volume")  # the working directory is created there
+    spec = build(fields, source, args=("/data",), working_dir="/data")
+    assert [*spec.command[-2:], spec.directory] == [
+        each.replace("HOST", source) for each in (*words, directory)
+    ]
 
 
 def test_the_event_names_only_what_was_rewritten():
