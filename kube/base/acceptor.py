@@ -190,8 +190,13 @@ class ConnectionAcceptor:
         """Stops accepting connections. After this returns, no protocol gets a new connection. Idempotent."""
         if not self._listeners:
             return
-        # Without this sleep, asyncio reports an error if a client connects just as the listeners close.
-        await asyncio.sleep(ONE_ITERATION_SECONDS)
+        await asyncio.sleep(ONE_ITERATION_SECONDS)  # accept the clients that have already connected
+        loop = asyncio.get_running_loop()
+        if isinstance(loop, asyncio.SelectorEventLoop):
+            # asyncio's sock_accept logs an error if a client connects in the iteration that cancels it.
+            for listener in self._listeners:
+                if listener.fileno() >= 0:
+                    loop.remove_reader(listener.fileno())
         await self._accepting.aclose()
         for _ in range(PLAIN_CONNECT_ITERATIONS):
             await asyncio.sleep(0)

@@ -379,3 +379,16 @@ async def test_a_listener_that_was_closed_from_outside_is_reported_and_not_tried
         listening.acceptor.listening_sockets[0].close()
         await until(lambda: list_problems(caplog.records))
     assert "trying again" not in caplog.text
+
+
+@pytest.mark.parametrize("iterations", range(8))
+async def test_a_client_that_connects_in_any_iteration_of_the_close_causes_no_error(iterations, caplog):
+    async with Listening(tls=False) as listening:
+        await asyncio.sleep(0)  # it now waits for a connection
+        closing = asyncio.create_task(listening.acceptor.aclose())
+        for _ in range(iterations):
+            await asyncio.sleep(0)
+        with socket.socket() as client:
+            client.connect_ex(("127.0.0.1", listening.port))
+            await closing
+    assert not list_problems(caplog.records)
