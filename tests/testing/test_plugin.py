@@ -3,6 +3,8 @@
 import asyncio
 import os
 import re
+import subprocess
+import sys
 import warnings
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
@@ -184,3 +186,14 @@ def test_the_summary_names_a_fault_that_never_matched(
     """
     assert not Session(tmp_path, source).failures
     assert re.search(r'"drop name=absent" never matched a request.*test_retry', capsys.readouterr().out)
+
+
+@pytest.mark.long
+def test_an_unused_fault_whose_text_is_not_utf_8_is_reported_under_xdist(tmp_path: Path) -> None:
+    (tmp_path / "test_names.py").write_text(
+        r'def test_retry(kube_server): kube_server.faults.drop(name="caf\udce9")', encoding="utf-8"
+    )
+    command = [sys.executable, "-m", "pytest", "-n", "1"]
+    run = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert run.returncode == 0, run.stdout
+    assert r'"drop name=caf\udce9" never matched a request' in run.stdout

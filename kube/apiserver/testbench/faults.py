@@ -65,7 +65,8 @@ class Rule:
     def report_if_unused(self) -> None:
         if not self.hits and not self._is_reported:
             self._is_reported = True
-            message = self.describe_lack_of_hits()
+            # A lone surrogate in a test's log or report crashes pytest-xdist.
+            message = self.describe_lack_of_hits().encode(errors="backslashreplace").decode()
             get_logger(USER).warning(message)
             if RECORDERS:  # pytest hides the log of a test that passes
                 RECORDERS[-1].unused_faults.append(message)
