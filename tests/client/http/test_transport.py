@@ -25,7 +25,7 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.base.outgoing import connections
-from kube.client.errors import ConnectionFailedError, KubeconfigError
+from kube.client.errors import ClientClosedError, ConnectionFailedError, KubeconfigError
 from kube.client.http import codec as http_codec
 from kube.client.http import limiter
 from kube.client.http.transport import HTTPTransport
@@ -159,6 +159,28 @@ async def test_closing_the_client_ends_its_watches(world):
     await events.start()
     await client.aclose()
     assert [event async for event in events] == []
+
+
+async def test_a_stream_whose_client_closes_between_two_reads_says_so(world):
+    done = asyncio.Event()
+
+    async def one_line(request: web.Request) -> web.StreamResponse:
+        response = web.StreamResponse()
+        await response.prepare(request)
+        await response.write(b"first\n")
+        await done.wait()
+        return response
+
+    world.server.override = one_line
+    transport = HTTPTransport(Connection(world.server.url))
+    pieces = transport.stream(http_codec.HTTPRequest("GET", "/log", (), b"", ""), None)
+    try:
+        assert await anext(pieces) == b"first\n"
+        await transport.aclose()
+        with pytest.raises(ClientClosedError):
+            await anext(pieces)
+    finally:
+        done.set()
 
 
 async def test_429_is_tried_again_for_as_long_as_the_server_asks(world):
