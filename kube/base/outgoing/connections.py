@@ -130,7 +130,10 @@ class ConnectionPool:
     ) -> aiohttp.ClientWebSocketResponse:
         """Opens a WebSocket. The arguments and errors are the same as for ``request``."""
         session, route = self._prepare_request(url, proxy, headers)
-        opened = await self._translate_errors(session.ws_connect(url, **route, **options))
+        try:
+            opened = await self._translate_errors(session.ws_connect(url, **route, **options))
+        except AssertionError as error:  # aiohttp asserts that the connection is still open after the upgrade
+            raise aiohttp.ServerDisconnectedError from error
         return cast("aiohttp.ClientWebSocketResponse", opened)
 
     async def aclose(self) -> None:

@@ -9,7 +9,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from yarl import URL
 
-from kube.base.outgoing.connections import ConnectionPool
+from kube.base.outgoing.connections import FAILURES, ConnectionPool
 
 
 async def test_a_read_is_repeated_if_its_idle_connection_breaks():
@@ -58,3 +58,19 @@ def test_a_socket_is_checked_only_before_it_is_reused_for_a_write(method, expect
     with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
         runner.run(main())
     assert len(connections) == expected
+
+
+async def test_a_websocket_whose_connection_closes_right_after_the_upgrade_is_a_connection_error():
+    async def upgrade(request):
+        socket = web.WebSocketResponse()
+        await socket.prepare(request)
+        await socket.receive()
+        return socket
+
+    async def close_pool(_):
+        await pool.aclose()
+
+    async with RawTestServer(upgrade) as server:
+        pool = ConnectionPool(raise_for_status=close_pool)
+        with pytest.raises(FAILURES):
+            await pool.open_websocket(server.make_url("/"), proxy="", headers=())
