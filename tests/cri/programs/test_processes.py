@@ -178,7 +178,8 @@ async def test_a_failed_exec_probe_keeps_the_pod_unready(command, seconds, messa
     pod = build_pod(command=python("import time; time.sleep(600)"), readinessProbe=probe)
     async with Cluster(programs={"web": "host-image"}, manifests=pod) as cluster:
         assert message in (await wait_for_event(cluster, "Unhealthy")).message
-        assert not (await cluster.client.get("pod/web")).status.container_statuses[0].ready
+        running = await cluster.client.wait_for("pod", "web", "Running", timeout=SECONDS)
+        assert not running.status.container_statuses[0].ready
 
 
 async def test_replicas_get_their_own_port_although_the_rule_names_it():

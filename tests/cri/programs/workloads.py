@@ -4,6 +4,7 @@ import asyncio
 from contextlib import asynccontextmanager, closing, suppress
 
 from kube import PodProgram
+from kube.base.acceptor import close_servers
 
 READY_WHEN_LISTENING = {"readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1}}
 
@@ -68,8 +69,11 @@ async def greet_and_echo(pod: PodProgram) -> None:
                 writer.write(data)
                 await writer.drain()
 
-    with closing(await asyncio.start_server(handle, pod.host, pod.port(8080))):
+    server = await asyncio.start_server(handle, pod.host, pod.port(8080))
+    try:
         await idle(pod)
+    finally:
+        await close_servers([server])  # Server.close leaks a connection that has just been accepted
 
 
 @asynccontextmanager
