@@ -52,7 +52,7 @@ class Conmon:
             *("--persist-dir", str(bundle), "--no-sync-log", *options),
         )
         async with open_reply_pipe() as (answers, sync):
-            errors = await self._spawn_and_read_stderr(command, {"_OCI_SYNCPIPE": sync})
+            errors = await self._spawn_and_read_stderr(command, bundle, {"_OCI_SYNCPIPE": sync})
             return await _read_started_pid(answers, errors, bundle)
 
     async def exec(self, container_id: str, folder: Path, talk: Callable[[socket], Awaitable[None]]) -> int:
@@ -71,7 +71,7 @@ class Conmon:
             async with open_reply_pipe() as (answers, sync), open_reply_pipe() as (ready, attach):
                 os.write(go, b"+")  # tell conmon to go ahead and open its attach socket
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
-                errors = await self._spawn_and_read_stderr(command, pipes)
+                errors = await self._spawn_and_read_stderr(command, folder, pipes)
                 if not await ready.readline():
                     raise RuntimeServiceError(last_output_line(errors) or "conmon has exited")
                 with connect_unix_socket(folder / "attach") as connection:
@@ -95,7 +95,9 @@ class Conmon:
             ),
         )
 
-    async def _spawn_and_read_stderr(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
+    async def _spawn_and_read_stderr(
+        self, command: Sequence[str], bundle: Path, pipes: Mapping[str, int]
+    ) -> bytes:
         """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of ``pipes``."""
         # Capture stderr in a file. With a pipe, reading would never finish, because uvloop leaks a copy of
         # the write end to conmon.
@@ -103,6 +105,7 @@ class Conmon:
             try:
                 process = await self._machine.spawn(
                     *command,
+                    cwd=bundle,  # after an OOM kill, older versions of conmon create the file "oom" there
                     env={"PATH": SEARCH} | {name: str(pipe) for name, pipe in pipes.items()},
                     pass_fds=tuple(pipes.values()),
                     stdin=DEVNULL,

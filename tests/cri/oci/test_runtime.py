@@ -3,6 +3,7 @@
 import asyncio
 import re
 import sys
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -138,6 +139,16 @@ async def test_limits_hold_and_their_breach_is_reported(rig):
     (stats,) = await rig.runtime.list_pod_sandbox_stats()
     memory = stats.containers[0].memory
     assert memory.available_bytes + memory.working_set_bytes == 10 << 20
+
+
+async def test_conmon_keeps_its_files_out_of_the_root_directory_of_the_host(rig):
+    # After an OOM kill, older versions of conmon create the file ``oom`` in their working directory.
+    sandbox = await rig.sandbox()
+    containers = {await rig.container(sandbox), await rig.container(sandbox, log_path="b/0.log")}
+    listing = await rig.machine.run("sh", "-c", "for p in $(pgrep -x conmon); do readlink /proc/$p/cwd; done")
+    directories = [Path(line) for line in listing.decode().splitlines()]
+    assert all(each.is_relative_to(rig.machine.folder) for each in directories)
+    assert containers <= {each.name for each in directories}
 
 
 async def test_what_a_container_writes_is_measured(rig):
