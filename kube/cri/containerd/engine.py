@@ -125,7 +125,7 @@ class ContainerdDaemon:
         self._volumes = volumes
         self._clock = clock
         self._directory = machine.folder.absolute() / "containerd"
-        self._log = self._directory / "log"
+        self.log = self._directory / "log"
         self._hosts = self._directory / "hosts"
 
     @property
@@ -159,10 +159,10 @@ class ContainerdDaemon:
         await starter.wait()
         deadline = self._clock.monotonic() + _START_SECONDS
         while not self._is_listening():
-            *_, last = ("", *self._log.read_text("utf-8", "replace").splitlines())
+            *_, last = ("", *self.log.read_text("utf-8", "replace").splitlines())
             if last == _EXIT_LOG_LINE or self._clock.monotonic() > deadline:
                 await self.machine.close()
-                raise RuntimeServiceError(f"containerd failed to start: see {self._log}")
+                raise RuntimeServiceError(f"containerd failed to start: see {self.log}")
             await self._clock.sleep(0.01)
 
     async def install_resolv_conf(self, resolv_conf: str) -> None:

@@ -5,11 +5,12 @@ import os
 import sys
 from collections.abc import Awaitable
 from pathlib import Path
+from typing import Final
 
 from kube.api.helpers.images import parse_image_name
 from kube.base.clock import SystemClock
 from kube.base.outgoing.proxy import proxy_url_from_environment
-from kube.cri.containerd.client import ContainerdClient
+from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.images import CRIImages
 from kube.cri.containerd.pause_image import PAUSE
 from kube.cri.containerd.runtime import CRIRuntime
@@ -28,6 +29,8 @@ from kube.cri.containerd.loopback import LoopbackRegistryForwarder  # noqa: E402
 from kube.cri.machine import NodeLinuxNamespaces  # noqa: E402  # must follow the platform check
 from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # must follow the platform check
 
+_RECOVERY_SECONDS: Final = 60.0
+
 
 class ContainerdNode:
     """Implements NodeRuntime. Without ``options.endpoint``, the node gets its own Linux namespaces and containerd."""
@@ -35,6 +38,7 @@ class ContainerdNode:
     def __init__(self, options: NodeRuntimeOptions) -> None:
         self._endpoint = options.endpoint
         self._lasting = options.lasting
+        self._clock = options.clock
         self._engine: ContainerdDaemon | None = None
         self.machine = NodeLinuxNamespaces(options.name, options.root, lasting=options.lasting)
         """The node's Linux namespaces. They are created only if the node runs its own containerd."""
@@ -81,9 +85,25 @@ class ContainerdNode:
             self.node_ip = self._ips[0]
             await self._engine.install_resolv_conf(self.build_resolv_conf())
         self._client.open(self._endpoint)
-        await self.runtime.start()
-        if self._engine is not None and await self.images.image_status(ImageSpec(PAUSE)) is None:
+        if self._engine is None:
+            await self.runtime.start()
+            return
+        await self._start_runtime_after_recovery(self._engine)
+        if await self.images.image_status(ImageSpec(PAUSE)) is None:
             await self._engine.add_pause_image()
+
+    async def _start_runtime_after_recovery(self, engine: ContainerdDaemon) -> None:
+        """Retries, because containerd refuses CRI calls until it has recovered its containers."""
+        deadline = self._clock.monotonic() + _RECOVERY_SECONDS
+        while True:
+            try:
+                return await self.runtime.start()
+            except CRICallError as error:
+                if error.code not in ("Unknown", "Unavailable") or self._clock.monotonic() > deadline:
+                    raise RuntimeServiceError(
+                        f"containerd failed to start: {error}: see {engine.log}"
+                    ) from None
+            await self._clock.sleep(0.05)
 
     async def aclose(self) -> None:
         await self.runtime.aclose()

@@ -4,9 +4,11 @@ import asyncio
 
 import pytest
 
+from kube.base.clock import SystemClock
 from kube.base.process.pids import descendants, kill_all
 from kube.cri.interface import (
     AuthConfig,
+    ContainerConfig,
     ContainerState,
     EventType,
     ExecTimeoutError,
@@ -16,6 +18,7 @@ from kube.cri.interface import (
     SandboxState,
 )
 from kube.cri.linux import LinuxContainerResources
+from kube.cri.node_runtime import NodeRuntimeOptions
 from tests.cri.containerd.conftest import BUSYBOX, Terminal, until
 
 REGISTRY = """\
@@ -127,6 +130,31 @@ async def test_a_restart_of_containerd_leaves_containers_alone(pod):
     await pod.runtime.stop_container(container, 0)
 
     await until(lambda: events and events[-1].type is EventType.STOPPED)
+
+
+async def test_a_node_that_starts_again_waits_until_containerd_has_recovered(pod, tmp_path):
+    from kube.cri.containerd.node import ContainerdNode
+
+    # containerd's socket opens before the recovery, which takes longer with each container.
+    await pod.run("exec busybox sleep 1000")
+    for number in range(300):
+        config = ContainerConfig(f"c-{number}", BUSYBOX, BUSYBOX)
+        await pod.runtime.create_container(pod.sandbox, config, pod.config)
+    await pod.node.aclose()
+    again = ContainerdNode(
+        NodeRuntimeOptions(
+            name="node-1",
+            root=pod.node.machine.folder,
+            clock=SystemClock(),
+            images=tmp_path / "images",
+            network=pod.node._network,
+        )
+    )
+    try:
+        await again.start()
+        assert await again.runtime.list_pod_sandboxes() == {"uid-1": pod.sandbox}
+    finally:
+        await again.aclose()
 
 
 async def test_failures_have_the_words_of_the_runtime(pod):
