@@ -109,6 +109,12 @@ def real_node() -> None:
     require_user_namespaces()
 
 
+@pytest.fixture(scope="session")
+def kube_kubeconfig() -> None:
+    """Overrides the plugin's fixture, because ``restoring_counts`` counts the timers of the whole process."""
+    pytest.fail("kube_kubeconfig keeps a cluster running during later tests' leak checks: use kube_server")
+
+
 @pytest.fixture(autouse=True)
 def closes_what_it_opens(request: pytest.FixtureRequest) -> Iterator[None]:
     """Python warns of an open file or socket when it collects it. That must fail this test, and not a later one."""

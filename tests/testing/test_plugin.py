@@ -1,6 +1,5 @@
 """The fixtures of the pytest plugin, their marker, and what they add to pytest's reports."""
 
-import asyncio
 import os
 import re
 import subprocess
@@ -15,7 +14,7 @@ import pytest
 import pytest_asyncio.plugin
 from lightkube.resources.core_v1 import Namespace as NamespaceResource
 
-from kube import Client, Cluster
+from kube import Cluster
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node
 from kube.testing import KubeServer, plugin, watchdog
 from tests.platforms import needs
@@ -38,23 +37,6 @@ async def test_the_marker_sets_the_clusters_arguments(kube_cluster: Cluster) -> 
 async def test_without_a_marker_the_cluster_has_its_defaults(kube_cluster: Cluster) -> None:
     assert len((await kube_cluster.client.list(Node)).items) == 1
     assert (await kube_cluster.client.get(Namespace, "default")).status.phase == "Active"
-
-
-@needs.lightkube
-def test_a_synchronous_client_reaches_the_cluster_of_the_session(kube_kubeconfig: Path) -> None:
-    client = lightkube.Client(config=lightkube.KubeConfig.from_file(kube_kubeconfig))
-    try:
-        assert client.get(NamespaceResource, "kube-system").metadata.name == "kube-system"
-    finally:
-        client._client._client.close()
-
-
-def test_any_loop_reaches_the_cluster_of_the_session(kube_kubeconfig: Path) -> None:
-    async def names() -> set[str]:
-        async with Client.from_kubeconfig(kube_kubeconfig) as client:
-            return {namespace.metadata.name for namespace in (await client.list(Namespace)).items}
-
-    assert {"default", "kube-system"} <= asyncio.run(names())
 
 
 @pytest.mark.kube_cluster(nodes=2, manifests=[SETTINGS])
@@ -92,6 +74,33 @@ class Session:
     def pytest_warning_recorded(self, warning_message: warnings.WarningMessage, nodeid: str) -> None:
         if "kube_" in str(warning_message.message):
             self.warnings[nodeid.partition("::")[2]] = str(warning_message.message)
+
+
+@needs.lightkube
+def test_a_synchronous_client_reaches_the_cluster_of_the_session(tmp_path: Path) -> None:
+    source = """
+        import contextlib, lightkube
+        from lightkube.resources.core_v1 import Namespace
+        def test_get(kube_kubeconfig):
+            client = lightkube.Client(config=lightkube.KubeConfig.from_file(kube_kubeconfig))
+            with contextlib.closing(client._client._client):
+                assert client.get(Namespace, "kube-system").metadata.name == "kube-system"
+    """
+    assert Session(tmp_path, source).status == 0
+
+
+def test_tests_on_different_loops_share_the_cluster_of_the_session(tmp_path: Path) -> None:
+    source = """
+        from kube import Client
+        pytestmark = pytest.mark.asyncio
+        async def test_create(kube_kubeconfig):
+            async with Client.from_kubeconfig(kube_kubeconfig) as client:
+                await client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}})
+        async def test_get(kube_kubeconfig):
+            async with Client.from_kubeconfig(kube_kubeconfig) as client:
+                await client.get("namespace", "shop")
+    """
+    assert Session(tmp_path, source, pytest_asyncio.plugin).status == 0
 
 
 def test_without_pytest_asyncio_kube_server_works_and_kube_cluster_says_what_to_install(

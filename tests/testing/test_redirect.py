@@ -40,10 +40,10 @@ def test_afterwards():
 
 
 @pytest.mark.long
-def test_clients_that_have_read_the_outer_kubeconfig_use_the_cluster_of_the_test(kube_kubeconfig, tmp_path):
+def test_clients_that_have_read_the_outer_kubeconfig_use_the_cluster_of_the_test(kube_server, tmp_path):
     (tmp_path / "test_clients.py").write_text(TESTS)
     outer = {
-        "KUBECONFIG": str(kube_kubeconfig),
+        "KUBECONFIG": kube_server.kubeconfig,
         **home_variables(tmp_path),
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
     }

@@ -11,6 +11,7 @@ from kube import Cluster
 from kube.cli.main import kube
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.framework.status import SUCCESS, unschedulable
+from kube.testing import KubeServer
 from kube.why.answer import Answer, PodAnswer
 from kube.why.decision import SchedulingDecision
 from kube.why.evidence import Finding
@@ -29,8 +30,9 @@ def ask(*arguments: str) -> tuple[int, str]:
     return done.exit_code, done.output
 
 
-def test_it_answers_for_any_kubeconfig(kube_kubeconfig: Path) -> None:
-    given = ("--kubeconfig", str(kube_kubeconfig))
+def test_it_answers_for_any_kubeconfig(kube_server: KubeServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("KUBECONFIG")
+    given = ("--kubeconfig", kube_server.kubeconfig)
     assert ask("nothing", *given) == (1, 'Error: pods "nothing" not found\n')
     code, text = ask("service/kubernetes", *given)
     assert code == 0
