@@ -18,11 +18,12 @@ class Request(Generic[R]):
 class Ticket:
     """Accompanies a message that expects no reply, but may wait for room or be withdrawn."""
 
-    __slots__ = ("future", "is_own", "is_queued", "key", "may_coalesce")
+    __slots__ = ("future", "is_own", "is_queued", "is_timer", "key", "may_coalesce")
 
-    def __init__(self, *, is_own: bool = False, may_coalesce: bool = True) -> None:
+    def __init__(self, *, is_own: bool = False, is_timer: bool = False, may_coalesce: bool = True) -> None:
         self.is_own = is_own
         """Whether the message belongs to the receiver's current instance, and is dropped when that ends."""
+        self.is_timer = is_timer
         self.may_coalesce = may_coalesce
         self.key: Hashable = None
         self.is_queued = False

@@ -10,7 +10,7 @@ from copy import copy
 from typing import Any, Protocol, TypeVar
 
 from kube.actors.runtime.ask import Reply
-from kube.actors.runtime.behavior import Behavior, check_actor_settings
+from kube.actors.runtime.behavior import Behavior, check_actor_settings, require_setting
 from kube.actors.runtime.deadlocks import waiting_for
 from kube.actors.runtime.errors import ActorStoppedError, NameTakenError, UnrecoverableError
 from kube.actors.runtime.instance import ActorInstance, InstanceServices
@@ -63,7 +63,7 @@ class ActorCell:
         self._shutdown: Shutdown | None = None
         self._backoff: Timer | None = None
         actor = self._create_actor()
-        self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, self.path)
+        self.mailbox = make_mailbox(mailbox or require_setting(actor, "mailbox", MailboxSpec), self.path)
         self.info = ActorInfo(self.path, type(actor).__name__, self.mailbox.capacity)
         self.reported: tuple[int, float, int] | None = None
         """The handled messages, busy seconds and waiting work at the last report on the control plane."""
@@ -105,7 +105,7 @@ class ActorCell:
 
     def get_or_create_children(self) -> "Supervisor":
         if self.children is None:
-            plan = self.actor.supervision
+            plan = require_setting(self.actor, "supervision", Supervision)
             self.children = Supervisor(
                 self.system, plan, lambda _, error: self.fail(error), parent=self.child
             )
@@ -231,6 +231,8 @@ class ActorCell:
         del self._supervisor.cells[self.child.name]
         self._started.answer(value=False)
         self._stopped.set_result(None)
+        for waiter in self.mailbox.stop_waiters:
+            waiter.set_result(None)
         self.system.on_actor_stopped(self)
 
 
@@ -329,6 +331,15 @@ class Supervisor:
 
     async def close(self) -> None:
         """Stops all children, one after the other."""
+        self._announce_stop()
         for cell in [self.cells[child.name] for child in self.core.close()]:
             cell.stop()
             await cell.ref.wait_stopped()
+
+    def _announce_stop(self) -> None:
+        supervisors = [self]
+        while supervisors:
+            for cell in supervisors.pop().cells.values():
+                cell.instance.expect_stop()
+                if cell.children is not None:
+                    supervisors.append(cell.children)

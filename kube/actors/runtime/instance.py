@@ -1,6 +1,7 @@
 """One instance of an actor, from `on_start` to its last hook. It owns its handlers, tasks and timers."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import copy_context
 from functools import partial
@@ -15,7 +16,12 @@ from kube.actors.runtime.turns import DispatcherOwner, MessageDispatcher
 from kube.base.callbacks import call_host_function, is_host_code
 from kube.base.clock import Clock
 from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
-from kube.base.concurrency.host_tasks import HostTaskOwner, abort_tasks, call_async_host_function
+from kube.base.concurrency.host_tasks import (
+    STOP_SECONDS,
+    HostTaskOwner,
+    abort_tasks,
+    call_async_host_function,
+)
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.concurrency.timers import TimerScheduler
 from kube.base.durations import to_seconds
@@ -37,6 +43,8 @@ class InstanceServices(Protocol):
     timers: TimerScheduler
     stopwatch: Callable[[], float]
     stop_deadline: float
+    is_stop_cancelled: bool
+    waiting_for_stop: set[object]
     left_over: list[str]
 
 
@@ -76,10 +84,25 @@ class ActorInstance:
         self.count_queued: Callable[[], int] | None = None
         self.count_requests: Callable[[], int] | None = None
         self._hook: asyncio.Task[None] | None = None
+        self._stop_expected_at = math.inf
+        self._handling_at_that_time: object = None
 
     def start(self, on_started: Callable[[], None]) -> None:
         """Runs `on_start`, and then either calls ``on_started`` or fails the cell."""
         self._call_hook(self.actor.on_start, "on_start", on_started, self._cell.fail)
+
+    def expect_stop(self) -> None:
+        """Called when an ancestor begins to stop its children, which may be long before this actor's turn."""
+        if self._stop_expected_at == math.inf:
+            self._stop_expected_at = asyncio.get_running_loop().time()
+            self._handling_at_that_time = self._cell.mailbox.handling
+
+    def _measure_used_timeout(self) -> float:
+        """Siblings stop one after the other, but their handlers run at the same time and use up their timeouts."""
+        used = asyncio.get_running_loop().time() - self._stop_expected_at
+        if self._cell.mailbox.handling is not self._handling_at_that_time:
+            used = min(used, self._system.stopwatch() - self.turns.awaiting_since)
+        return max(0.0, used)
 
     def shut_down(self, error: BaseException | None, stop_children: Iterator[Wait]) -> Iterator[Wait]:
         """Ends the handler, the timers, the tasks and the children in turn, and then runs the last hook.
@@ -90,7 +113,9 @@ class ActorInstance:
             return
         turns, seconds = self.turns, to_seconds(self.actor.stop_timeout, "stop_timeout")
         yield from self._finish_or_cancel(self._take_hook(), "on_start", 0, seconds)
-        yield from self._finish_or_cancel(turns.handler, "handler", seconds if error is None else 0, seconds)
+        used = self._measure_used_timeout()
+        timeout = seconds if error is None else 0
+        yield from self._finish_or_cancel(turns.handler, "handler", timeout, seconds, used)
         if turns.is_drained and turns.unanswered:
             yield partial(self._wait, [each.future for each in turns.unanswered if each.future], seconds)
         reason = ActorStoppedError(self._path) if error is None else ActorFailedError(self._path, error)
@@ -150,15 +175,23 @@ class ActorInstance:
         get_logger(USER).error("on_stop failed", actor=self._path, exc_info=error)
 
     def _finish_or_cancel(
-        self, task: "asyncio.Task[None] | None", part: str, seconds: float, cleanup_seconds: float
+        self,
+        task: "asyncio.Task[None] | None",
+        part: str,
+        seconds: float,
+        cleanup_seconds: float,
+        used: float = 0,
     ) -> Iterator[Wait]:
         """Waits for a handler or hook, and cancels it after ``seconds``. Even with 0, it gets to start."""
         if task is None:
             return
-        yield partial(self._wait, [task], seconds)
+        yield partial(self._wait, [task], seconds - used)
         if task.done():
             return
+        is_expected = task in self._system.waiting_for_stop
         yield from self._cancel([task], task.get_name(), cleanup_seconds)
+        if is_expected:
+            return
         log = self._cell.log
         if seconds > 0:
             log.warning("actor did not stop in time, and was cut short", cancelled=part, stop_timeout=seconds)
@@ -192,5 +225,11 @@ class ActorInstance:
         # The wait has steps because a later `ActorSystem.stop` may set the deadline.
         while not await wait_for_task(done, min(seconds, _GRACE_SECONDS)):
             seconds -= _GRACE_SECONDS
-            if seconds <= 0 or asyncio.get_running_loop().time() >= self._system.stop_deadline:
+            if seconds <= 0 or done in self._system.waiting_for_stop or self._is_past_deadline():
                 break
+
+    def _is_past_deadline(self) -> bool:
+        deadline = self._system.stop_deadline
+        if self._system.is_stop_cancelled and is_host_code(self.actor):
+            deadline = min(deadline, self._stop_expected_at + STOP_SECONDS)
+        return asyncio.get_running_loop().time() >= deadline

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.actors.runtime.ask import Ticket
 from kube.actors.runtime.mailbox import Mailbox
-from kube.actors.runtime.ref import Ref, get_mailbox, get_stopped_future
+from kube.actors.runtime.ref import Ref, get_mailbox, watch_stop
 from kube.base.callbacks import call_host_function
 from kube.base.clock import Clock
 from kube.base.concurrency.timers import Timer, TimerScheduler
@@ -77,7 +77,7 @@ class _MessageTimer(Timer):
         self._owner = owner
         self._message = message
         self._period = period
-        self._ticket = Ticket(is_own=True)
+        self._ticket = Ticket(is_own=True, is_timer=True)
         self._next: Timer | None = None
 
     def schedule(self, seconds: float) -> None:
@@ -118,7 +118,8 @@ class _Monitor:
         self._mailbox = mailbox
         self._ticket = Ticket(is_own=True, may_coalesce=False)
         self._is_waiting = True
-        get_stopped_future(ref).add_done_callback(self._notify)
+        self._stopped = watch_stop(ref)
+        self._stopped.add_done_callback(self._notify)
 
     @property
     def is_pending(self) -> bool:
@@ -126,10 +127,12 @@ class _Monitor:
 
     def cancel(self) -> None:
         self._is_waiting = False
-        get_stopped_future(self._ref).remove_done_callback(self._notify)
+        self._stopped.remove_done_callback(self._notify)
+        get_mailbox(self._ref).stop_waiters.pop(self._stopped, None)
         self._mailbox.withdraw(self._ticket)
 
     def _notify(self, _: object) -> None:
         if self._is_waiting:
             self._is_waiting = False
+            get_mailbox(self._ref).stop_waiters.pop(self._stopped, None)
             self._mailbox.put_in_line(Terminated(self._ref, get_mailbox(self._ref).failure), self._ticket)

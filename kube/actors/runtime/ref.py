@@ -93,7 +93,11 @@ class Ref(Generic[M_contra]):
 
     async def wait_stopped(self) -> None:
         """Wait until the actor has stopped permanently."""
-        await wait_for_task(self._stopped)
+        stopped = watch_stop(self)
+        try:
+            await wait_for_task(stopped)
+        finally:
+            self._mailbox.stop_waiters.pop(stopped, None)
 
     @property
     def depth(self) -> int:
@@ -113,6 +117,18 @@ def get_stopped_future(ref: object) -> "asyncio.Future[None]":
     if not isinstance(ref, Ref):
         raise TypeError(f"pass the Ref that spawn, start or lookup returns, not {type(ref).__name__}")
     return ref._stopped  # noqa: SLF001  # hidden only from users
+
+
+def watch_stop(ref: Ref[Any]) -> "asyncio.Future[None]":
+    """Like `get_stopped_future`, but for one waiter, which must remove it from `Mailbox.stop_waiters` later.
+
+    Removing a callback from the shared future would take time for each other waiter.
+    """
+    stopped = get_stopped_future(ref)
+    if not stopped.done():
+        stopped = stopped.get_loop().create_future()
+        get_mailbox(ref).stop_waiters[stopped] = None
+    return stopped
 
 
 async def wait_for_room(mailbox: Mailbox, ticket: Ticket) -> bool:

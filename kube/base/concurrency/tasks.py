@@ -109,7 +109,7 @@ async def finish_despite_cancellation(cleanup: Coroutine[Any, Any, T], *, name: 
     return await wait_despite_cancellation(owner.start(cleanup, name="stop"))
 
 
-async def wait_despite_cancellation(task: asyncio.Task[T]) -> T:
+async def wait_despite_cancellation(task: asyncio.Task[T], on_cancel: Callable[[], None] | None = None) -> T:
     """Like ``finish_despite_cancellation``, for a task that is already running."""
     cancellation = None
     while not task.done():
@@ -117,6 +117,8 @@ async def wait_despite_cancellation(task: asyncio.Task[T]) -> T:
             await wait_for_task(task)
         except asyncio.CancelledError as error:
             cancellation = cancellation or error  # anyio recognizes its own error by the message
+            if on_cancel is not None:
+                on_cancel()
     if cancellation is None:
         return task.result()
     if not task.cancelled() and task.exception() is not None:

@@ -165,9 +165,6 @@ async def test_finding_and_stopping_a_child_visits_no_other(stage):
         {"stop_timeout": math.nan},
         {"stop_timeout": "soon"},
         {"mailbox": 10},
-        {"supervision": Strategy.REST_FOR_ONE},
-        {"refusals": [KeyError]},
-        {"resume_on": ("KeyError",)},
     ],
     ids=str,
 )
@@ -177,6 +174,20 @@ async def test_a_child_with_an_invalid_setting_is_refused(stage, settings):
     with pytest.raises((TypeError, ValueError), match=f"Puppet: {next(iter(settings))}"):
         stage.spawn("a", **settings)
     assert stage.system.describe() == ()
+
+
+@staged
+async def test_an_invalid_supervision_is_refused_at_the_first_child(stage):
+    stage.spawn("p", supervision=Strategy.REST_FOR_ONE)
+    with pytest.raises(TypeError, match="Puppet: supervision must be a Supervision"):
+        stage.spawn("a", "p")
+
+
+@staged
+async def test_an_invalid_list_of_exceptions_is_ignored_with_a_warning(stage, caplog):
+    ref = stage.spawn("a", resume_on=("OSError",))
+    assert "Puppet: resume_on: ('OSError',) is ignored" in caplog.text
+    assert await stage.record_hooks(ref, crash) == "-a +a"
 
 
 def test_a_policy_is_taken_by_its_name_or_refused():

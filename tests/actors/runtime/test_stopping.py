@@ -1,0 +1,143 @@
+"""How long it takes to stop many actors, and what ends the wait."""
+
+import asyncio
+
+import pytest
+
+from kube import Cluster
+from kube.actors import Actor, ActorSystem, MailboxSpec, Overflow, Strategy, Supervision
+from kube.actors.runtime.ref import get_mailbox
+from kube.base.clock import LoopClock
+from kube.simulation.loop import run
+from tests.actors.runtime.harness import Stage, busy, crash, staged
+
+
+@pytest.mark.parametrize("has_parents", [False, True])
+@staged
+async def test_busy_actors_use_up_their_timeouts_at_the_same_time(stage, has_parents):
+    for number in range(30):
+        parent = stage.spawn(f"p{number}").path[1:] if has_parents else None
+        stage.spawn(f"a{number}", parent).tell(busy(600))
+    await asyncio.sleep(5)
+    began = asyncio.get_running_loop().time()
+    await stage.system.stop()
+    assert 1 <= asyncio.get_running_loop().time() - began < 2
+
+
+@staged
+async def test_each_busy_actor_gets_its_own_timeout(stage):
+    for name, seconds in (("a", 20), ("b", 10), ("c", 600)):
+        ref = stage.spawn(
+            name, stop_timeout=min(seconds, 20) + 1, cleanup=busy(5, lambda _: stage.seen.append("hook"))
+        )
+        ref.tell(busy(seconds, lambda context: stage.seen.append(context.path)))
+    await asyncio.sleep(0.1)
+    await stage.system.stop()
+    assert stage.seen == ["/b", "/a", "hook", "hook", "hook"]
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_cancellation_ends_the_wait_for_hung_actors(is_cluster):
+    async def leave_block(stages):
+        async with Cluster(nodes=0, clock=LoopClock(1e9)) if is_cluster else ActorSystem() as owner:
+            stages.append(stage := Stage(owner.system if is_cluster else owner))
+            stage.spawn("a", stop_timeout=600, cleanup=busy(6000))
+            stage.spawn("b", stop_timeout=600).tell(busy(6000))
+            await asyncio.sleep(1)
+
+    async def main():
+        task = asyncio.create_task(leave_block(stages := []))
+        await asyncio.sleep(60)
+        task.cancel()
+        await asyncio.wait([task], timeout=10)
+        assert task.cancelled()
+        assert stages[0].hooks == ["+a", "+b", "-b", "-a"]
+
+    run(main())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("place", ["handler", "task", "on_start", "pod"])
+async def test_code_in_a_cluster_can_stop_it(place, caplog):
+    async def stop(_):
+        await cluster.stop()
+
+    def stop_in_task(context):
+        context.tasks.start(stop(context), name="stop")
+
+    async with Cluster(programs={"stopper": stop}) as cluster, asyncio.timeout(60):
+        stage = Stage(cluster.system)
+        ref = stage.spawn("a", stop_timeout=100, **({"setup": stop} if place == "on_start" else {}))
+        if place == "pod":
+            await cluster.client.apply(
+                "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: stopper}]}}"
+            )
+        else:
+            ref.tell(stop if place == "handler" else stop_in_task)
+        await cluster.wait()
+    assert stage.hooks == ["+a", "-a"]
+    assert "in time" not in caplog.text
+
+
+@staged
+async def test_monitors_and_waiters_leave_one_by_one(stage):
+    """A future searches all its callbacks to remove one, so the shared future must have none."""
+    hub = stage.spawn("hub")
+    for name in "ab":
+        stage.spawn(name, setup=lambda context: context.monitor(hub))
+        stage.contexts[name].tasks.start(hub.wait_stopped(), name="wait")
+    await asyncio.sleep(1)
+    assert not hub._stopped._callbacks
+    for name in "ab":
+        await stage.system.stop_actor(stage.contexts[name].self_ref)
+    assert not get_mailbox(hub).stop_waiters
+
+
+@pytest.mark.parametrize(
+    ("cancelled", "handled"),
+    [("", ["c"]), ("c", ["b"]), ("a", ["c"]), ("bc", ["a"]), ("cb", ["a"]), ("abc", []), ("cba", [])],
+)
+@staged
+async def test_cancelling_a_timer_leaves_the_messages_that_it_has_replaced(stage, cancelled, handled):
+    ref = stage.spawn("a", mailbox=MailboxSpec(overflow=Overflow.COALESCE, key=callable))
+    ref.tell(busy(10))
+    timers = {name: stage.contexts["a"].after(seconds, name) for seconds, name in enumerate("abc", 1)}
+    await asyncio.sleep(5)
+    for name in cancelled:
+        timers[name].cancel()
+    await asyncio.sleep(10)
+    for timer in timers.values():
+        timer.cancel()
+    assert stage.seen == handled
+
+
+@staged
+async def test_refusals_may_be_a_list(stage):
+    with pytest.raises(OSError, match="broken"):
+        await stage.spawn("a", refusals=[KeyError, OSError]).ask(crash, timeout=1)
+
+
+async def test_an_actor_may_use_the_name_of_a_setting_that_it_does_not_need(system):
+    class Reader(Actor):
+        mailbox = "INBOX"
+        supervision = "none"
+
+        def receive(self, message):
+            return self.mailbox
+
+    assert await system.spawn(Reader, name="a", mailbox=MailboxSpec()).ask(None, timeout=60) == "INBOX"
+    with pytest.raises(TypeError, match="Reader: mailbox must be a MailboxSpec"):
+        system.spawn(Reader, name="b")
+
+
+@staged
+async def test_supervision_takes_the_name_of_a_strategy_and_any_backoff(stage):
+    class Fixed:
+        def delay(self, attempt, rng):
+            return 1
+
+    plan = Supervision(strategy="rest_for_one", backoff=Fixed())
+    assert plan.strategy is Strategy.REST_FOR_ONE
+    stage.spawn("p", supervision=plan)
+    first, _ = stage.spawn("a", "p"), stage.spawn("b", "p")
+    assert await stage.record_hooks(first, crash) == "-b -a +a +b"
