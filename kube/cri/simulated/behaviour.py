@@ -7,7 +7,7 @@ and the pod's containers do not start.
 
 import difflib
 import random
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -78,6 +78,7 @@ _PULL_FAILURES: Final = "image-pull-failures"
 SEED: Final = "seed"
 POD_LEVEL_KEYS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
 _KNOWN_ANNOTATION_KEYS: Final = (*KEYS, *POD_LEVEL_KEYS)
+_NEEDED_KEYS: Final = {"exit-code": "run-time", "log-interval": "logs", "log-repeat": "logs"}
 
 ALWAYS_TRUE: Final = constant_timeline(True)
 
@@ -115,6 +116,9 @@ class ContainerRunBehaviour(msgspec.Struct, frozen=True):
     """The lines that the container's shell command would print, as (seconds since start, line). Ignored if
     ``logs`` is set.
     """
+    output_repeat_from: int = 0
+    output_period: float = 0.0
+    """If set, the lines of ``output`` from that index on are printed again after every period."""
     touched: tuple[str, ...] = ()
     """The files that the container's shell command would create with ``touch``."""
 
@@ -169,13 +173,37 @@ def default_behaviour(
     """
     if command and (found := simulate_command(command, variables, files)) is not None:
         return ContainerRunBehaviour(
-            run_time=found.run_time, exit_code=found.exit_code, output=found.output, touched=found.touched
+            run_time=found.run_time,
+            exit_code=found.exit_code,
+            output=found.output,
+            output_repeat_from=found.repeat_from,
+            output_period=found.period,
+            touched=found.touched,
         )
     if container_type == "init":
         return _EXITS_IMMEDIATELY
     if container_type in ("sidecar", "ephemeral") or restart_policy == "Always":
         return ALWAYS
     return _EXITS_AFTER_DEFAULT_RUN_TIME
+
+
+def is_assumed_success(default: ContainerRunBehaviour) -> bool:
+    """Returns whether a result of ``default_behaviour`` exits with 0 because it ignores the command."""
+    return default is _EXITS_IMMEDIATELY or default is _EXITS_AFTER_DEFAULT_RUN_TIME
+
+
+def describe_ineffective_annotations(
+    annotations: Mapping[str, str], behaviours: Mapping[str, ContainerRunBehaviour]
+) -> Iterator[str]:
+    """Names the keys that affect none of the containers, because they depend on another key."""
+    for key, needed in _NEEDED_KEYS.items():
+        names = [name for name in behaviours if _find_annotation(annotations, key, name)]
+        if names and not any(
+            _find_annotation(annotations, needed, name)
+            or (needed == "run-time" and behaviours[name].run_time < FOREVER)
+            for name in names
+        ):
+            yield f"{PREFIX}{key} has no effect on the container {names[0]}: also set {PREFIX}{needed}"
 
 
 def resolve_behaviour(

@@ -2,14 +2,15 @@
 says. Does no I/O.
 
 The supported commands are ``sleep``, ``echo``, ``touch``, ``exit``, ``set``, ``true``, ``false`` and ``:``. A shell
-script may join them with ``;``, ``&&`` or newlines, and may use ``if``. A script with an infinite loop runs
-forever. Any other command has no effect.
+script may join them with ``;``, ``&&`` or newlines, and may use ``if`` and ``while true``. Any
+other command has no effect.
 """
 
 import operator
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
 from itertools import pairwise
 from math import inf
 from typing import Final, NamedTuple
@@ -19,15 +20,21 @@ from kube.cri.simulated import annotation_values
 from kube.cri.simulated.transcript import parse_shell_options, parse_shell_script
 
 MAX_SCRIPT: Final = 4096
-_QUOTED_OR_COMMENT: Final = re.compile(r"""('[^']*'|"(?:\\.|[^"\\])*"|\\.#?)|(?<![^\s;&|])#.*""")
-_STATEMENT_SEPARATORS: Final = (";", "&&")
+_MIN_LOOP_SECONDS: Final = 0.01
+"""A loop without a pause would print an unlimited number of lines at once."""
+_WORD_PART: Final = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ \t\n;&|<>()'"\\]+""", re.DOTALL)
+_TOKEN: Final = re.compile(
+    rf"(?P<blank>[ \t]+|\\\n|#[^\n]*)|(?P<separator>;|&&|\n)|(?P<word>(?:{_WORD_PART.pattern})+)|.", re.DOTALL
+)
+_EXPANSION: Final = re.compile(r"""\\([$`"\\\n])|\$(\w+)|\$\{(\w+)\}|[$`]""")
+_ENDLESS_LOOP_HEADS: Final = (["while", "true"], ["while", ":"], ["until", "false"])
 _INFINITE_LOOP_PATTERN: Final = re.compile(
     r"\b(?:while\s+(?:true|:)|until\s+false)\s*;?\s*do\b(.*?)\bdone\b", re.DOTALL
 )
 _LOOP_EXIT_PATTERN: Final = re.compile(r"\b(?:break|exit|return)\b")
 _BLOCKS_FOREVER_PATTERN: Final = re.compile(r"\b(?:tail\s+-[fF]|sleep\s+inf(?:inity)?)\b")
 _IF_STATEMENT_PATTERN: Final = re.compile(
-    r"\s*if\s+\[\[?\s+(.+?)\s+\]\]?\s*;?\s*then\b(.*?)(?:\belse\b(.*?))?\bfi\b\s*;?\s*", re.DOTALL
+    r"\s*if\s+\[\[?\s+(.+?)\s+\]\]?\s*;?\s*then\b(.*?)(?:[;\n][ \t]*else\b(.*?))?\bfi\b\s*;?\s*", re.DOTALL
 )
 _ARITHMETIC: Final = re.compile(
     r"\$\(expr (\d+) ([-+*/%]) (\d+)\)|\$\(\( ?(\d+) ?([-+*/%]) ?(\d+) ?\)\)", re.ASCII
@@ -47,13 +54,16 @@ _VARIABLE: Final = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 
 class CommandEffects(NamedTuple):
     """The simulated effects of a command. ``output`` holds (seconds since start, line) pairs, and ``touched``
-    lists the files that the command creates.
+    lists the files that the command creates. If ``period`` is set, the lines from the index ``repeat_from`` on
+    are printed again after every period.
     """
 
     run_time: float
     exit_code: int
     output: tuple[tuple[float, str], ...]
     touched: tuple[str, ...] = ()
+    repeat_from: int = 0
+    period: float = 0.0
 
 
 PROBABLY_ENDLESS: Final = CommandEffects(inf, 0, ())
@@ -103,7 +113,8 @@ def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str
         return str(_OPERATIONS[sign](int(first), int(second)))
 
     text = _ARITHMETIC.sub(
-        evaluate_arithmetic, _VARIABLE.sub(lambda found: _lookup_variable(found, variables), test)
+        evaluate_arithmetic,
+        _VARIABLE.sub(lambda found: _lookup_variable(found[1] or found[2], variables), test),
     )
     match shlex.split(text):
         case [first, comparison, second] if comparison in _COMPARISONS:
@@ -123,37 +134,52 @@ def _runs_forever(script: str) -> bool:
 
 def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
     """Yields (preceding separator, words) for each statement. Raises _UnsupportedCommandError."""
-    if "'" in script and "$" in script:  # not supported, as single quotes suppress variable expansion
-        raise _UnsupportedCommandError
     sign = ";"
-    for line in script.replace("\\\n", "").splitlines():
-        lexer = shlex.shlex(_QUOTED_OR_COMMENT.sub(r"\1", line), posix=True, punctuation_chars=True)
-        lexer.commenters = ""  # shlex would also start a comment inside a word
-        lexer.whitespace_split = True
-        words = list[str]()
-        for token in lexer:
-            if token in _STATEMENT_SEPARATORS:
+    words: list[str] = []
+    for token in _TOKEN.finditer(f"{script}\n"):
+        if token["word"]:
+            words += _expand_word(token["word"], variables)
+        elif token["separator"]:
+            if words or token["separator"] != "\n":  # an && continues on the next line
                 yield sign, words
-                sign, words = token, []
-            elif set(token) <= set("();<>|&"):
+                sign = token["separator"]
+                words = []
+        elif not token["blank"]:
+            raise _UnsupportedCommandError
+
+
+def _expand_word(word: str, variables: Mapping[str, str]) -> list[str]:
+    """Removes the quotes of a word, and expands its variables. As in a shell, the value of an unquoted variable
+    is split at white space. Raises _UnsupportedCommandError.
+    """
+
+    def expand(found: re.Match[str]) -> str:
+        if found[1]:
+            return found[1].strip("\n")
+        return _lookup_variable(found[2] or found[3] or "", variables)
+
+    # An argument can't contain a null character, so one can mark where the word is split.
+    text = ""
+    is_quoted = False
+    for part in _WORD_PART.findall(word):
+        is_quoted |= part[0] in "'\""
+        match part[0]:
+            case "'" if "$" in part:  # the script is probably meant for another shell
                 raise _UnsupportedCommandError
-            else:
-                words.append(_expand_variables(token, variables))
-        if words:  # otherwise, an && continues on the next line
-            yield sign, words
-            sign = ";"
+            case "'":
+                text += part[1:-1]
+            case '"':
+                text += _EXPANSION.sub(expand, part[1:-1])
+            case "\\":
+                text += part[1].strip("\n")
+            case _:
+                text += re.sub(r"[ \t\n]+", "\0", _EXPANSION.sub(expand, part))
+    words = [each for each in text.split("\0") if each]
+    return [""] if is_quoted and not words else words
 
 
-def _expand_variables(word: str, variables: Mapping[str, str]) -> str:
-    """Expands the variables in a word. Raises _UnsupportedCommandError if a variable is not set."""
-    rest = _VARIABLE.sub("", word)
-    if "$" in rest or "`" in rest:
-        raise _UnsupportedCommandError
-    return _VARIABLE.sub(lambda found: _lookup_variable(found, variables), word)
-
-
-def _lookup_variable(found: re.Match[str], variables: Mapping[str, str]) -> str:
-    name = found[1] or found[2]
+def _lookup_variable(name: str, variables: Mapping[str, str]) -> str:
+    """A variable that the pod does not set may come from the image, so its value is unknown."""
     if name not in variables:
         raise _UnsupportedCommandError
     return variables[name]
@@ -161,41 +187,81 @@ def _lookup_variable(found: re.Match[str], variables: Mapping[str, str]) -> str:
 
 def _simulate_statements(statements: list[tuple[str, list[str]]], options: set[str]) -> CommandEffects:
     """Computes the effects of the statements. Raises _UnsupportedCommandError or ValueError."""
-    output: list[tuple[float, str]] = []
-    touched: list[str] = []
-    time, code = 0.0, 0
-    end: tuple[float, int] | None = None
-    # Also scan the statements after `exit`, to detect unsupported commands.
+    shell = _Shell(options)
+    # Also scan the statements after the end, to detect unsupported commands.
     for (sign, words), (next_sign, _) in pairwise([*statements, (";", list[str]())]):
-        if not words or (sign == "&&" and code):
+        if not words or (sign == "&&" and shell.code):
             continue
-        name, *arguments = words
-        match name.rpartition("/")[2]:
+        shell.run_statement(words)
+        if shell.code and "e" in shell.options and next_sign != "&&":
+            shell.finish()
+    if shell.loops:
+        raise _UnsupportedCommandError
+    return shell.finish()
+
+
+@dataclass
+class _Shell:
+    """The state of a script. No statement changes a variable, so one iteration describes a whole loop."""
+
+    options: set[str]
+    time: float = 0.0
+    code: int = 0
+    output: list[tuple[float, str]] = field(default_factory=list)
+    touched: list[str] = field(default_factory=list)
+    loops: list[tuple[float, int]] = field(default_factory=list)
+    """The time and the number of printed lines at the start of each open loop."""
+    result: CommandEffects | None = None
+
+    def run_statement(self, words: list[str]) -> None:
+        if words in _ENDLESS_LOOP_HEADS:
+            self.loops.append((self.time, len(self.output)))
+        elif self.loops and words[0] == "do":
+            if words[1:]:
+                self.run_statement(words[1:])
+        elif self.loops and words == ["done"]:
+            self._repeat_forever(*self.loops.pop())
+        else:
+            self._run_command(words[0].rpartition("/")[2], words[1:])
+
+    def _run_command(self, name: str, arguments: list[str]) -> None:
+        previous_code = self.code
+        self.code = 0
+        match name:
             case "sleep":
-                time += sum(_parse_sleep_argument(argument) for argument in arguments)
-                code = 0
-            case "echo" if not (arguments and arguments[0].startswith("-")):
-                if end is None and time < inf:
-                    output.append((time, " ".join(arguments)))
-                code = 0
+                self.time += sum(_parse_sleep_argument(argument) for argument in arguments)
+                self.code = 0 if arguments else 1
+                if self.time == inf:
+                    self.finish()
+            case "echo" if not (arguments and re.fullmatch("-[neE]+", arguments[0])):
+                self.output += ((self.time, line) for line in " ".join(arguments).split("\n"))
             case "touch" if arguments:
-                if end is None:
-                    touched += arguments
-                code = 0
+                self.touched += arguments
             case "exit" if len(arguments) < 2:
-                end = end or (time, int(arguments[0]) & 255 if arguments else code)
+                self.code = int(arguments[0]) & 255 if arguments else previous_code
+                self.finish()
+                self.code = 0  # otherwise, the scan would skip the statement after an &&
             case "true" | ":":
-                code = 0
+                pass
             case "false":
-                code = 1
+                self.code = 1
             case "set" if arguments:
-                options = parse_shell_options(arguments, options).letters
-                code = 0
+                self.options = parse_shell_options(arguments, self.options).letters
             case _:
                 raise _UnsupportedCommandError
-        if code and "e" in options and next_sign != "&&":
-            end = end or (time, code)
-    return CommandEffects(*(end or (time, code)), tuple(output), tuple(touched))
+
+    def _repeat_forever(self, start: float, first_line: int) -> None:
+        if self.result is None:
+            self.result = CommandEffects(inf, 0, tuple(self.output), tuple(self.touched))
+            if self.output[first_line:]:
+                period = max(self.time - start, _MIN_LOOP_SECONDS)
+                self.result = self.result._replace(repeat_from=first_line, period=period)
+
+    def finish(self) -> CommandEffects:
+        """Ends the script, unless it has ended already."""
+        if self.result is None:
+            self.result = CommandEffects(self.time, self.code, tuple(self.output), tuple(self.touched))
+        return self.result
 
 
 def _parse_sleep_argument(text: str) -> float:

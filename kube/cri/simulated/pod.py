@@ -32,6 +32,8 @@ class SimulatedContainer(Struct, eq=False):
     timer: Timer | None = None
     config: ContainerConfig | None = None
     """The container's config, which is stored only if a host program runs for the container."""
+    simulated_config: ContainerConfig | None = None
+    """The config of a container without a program."""
     program: "ContainerProcessOrTask | None" = None
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""

@@ -48,16 +48,19 @@ class SimulatedProcesses:
         if limit and (full := behaviour.memory_usage.first_time_above(limit)) < run_time:
             run_time, code, reason = full, KILLED_EXIT_CODE, OOM_KILLED
         if run_time < FOREVER:
-            age = self._clock.now() - container.status.started_at
+            due = container.status.started_at + run_time
             container.timer = self._after(
-                max(run_time - age, 0.0), lambda: self.exit_and_notify(container, code, reason)
+                max(due - self._clock.now(), 0.0), lambda: self.exit_and_notify(container, code, reason, due)
             )
 
     def mark_exited(
-        self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = ""
+        self, container: SimulatedContainer, code: int = KILLED_EXIT_CODE, reason: str = "", due: float = 0.0
     ) -> None:
         """Marks a container as exited without emitting an event. Use this when the kubelet requested the
         exit. Idempotent.
+
+        ``due`` is the time of a scheduled exit. A timer can fire before that by the wall clock, especially on
+        uvloop, and the log would then lack its last lines.
         """
         _cancel_timer(container)
         status = container.status
@@ -66,7 +69,7 @@ class SimulatedProcesses:
         container.status = replace(
             status,
             state=ContainerState.EXITED,
-            finished_at=self._clock.now(),
+            finished_at=max(self._clock.now(), due),
             exit_code=code,
             reason=reason or ("Error" if code else "Completed"),
             message=container.behaviour.termination_message,
@@ -77,9 +80,11 @@ class SimulatedProcesses:
         for waiter in container.waiters or ():
             _wake_waiter(waiter)
 
-    def exit_and_notify(self, container: SimulatedContainer, code: int, reason: str = "") -> None:
+    def exit_and_notify(
+        self, container: SimulatedContainer, code: int, reason: str = "", due: float = 0.0
+    ) -> None:
         """Marks a container as exited and emits the STOPPED event."""
-        self.mark_exited(container, code, reason)
+        self.mark_exited(container, code, reason, due)
         self._emit_event(EventType.STOPPED, container)
 
     async def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> None:

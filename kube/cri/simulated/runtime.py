@@ -152,7 +152,7 @@ class SimulatedRuntime:
                 behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(
-                pod, status, behaviour, default, limit
+                pod, status, behaviour, default, limit, simulated_config=each
             )
             pod.containers.append(container)
             if status.state is ContainerState.RUNNING:
@@ -264,6 +264,8 @@ class SimulatedRuntime:
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
         if rule is not None:
             container.config = config
+        else:
+            container.simulated_config = config
         pod.containers.insert(0, container)
         pod.view = None
         return status.id
@@ -424,6 +426,11 @@ class SimulatedRuntime:
             view = pod.view = PodStatus(pod.sandbox, tuple(container.status for container in pod.containers))
         return view
 
+    def list_containers(self, pod_uid: str) -> Sequence[SimulatedContainer]:
+        """Returns a pod's containers, newest first."""
+        pod = self._pods.get(pod_uid)
+        return () if pod is None else pod.containers
+
     def is_running(self, pod_uid: str) -> bool:
         pod = self._pods.get(pod_uid)
         return pod is not None and any(
@@ -471,7 +478,6 @@ class SimulatedRuntime:
         """Returns the host address for a pod's port. Raises RuntimeServiceError if no program serves it."""
         pod, programs = self._pods.get(pod_uid), self._programs
         containers = [] if pod is None else pod.containers
-        images = [container.status.user_specified_image for container in containers]
         if programs is not None:
             if (found := await programs.resolve_port(pod_uid, port)) is not None:
                 return found
@@ -479,7 +485,7 @@ class SimulatedRuntime:
                 raise RuntimeServiceError(f"no program of the pod listens at its port {port}")
         raise RuntimeServiceError(
             f"the pod is simulated, and no program answers at its port {port}. Start one with "
-            f"kube up --program '{(*images, 'IMAGE')[0]}=COMMAND', or with programs= of Cluster"
+            f"kube up --program '{_find_image_for_port(containers, port)}=COMMAND', or with programs= of Cluster"
         )
 
     async def dial_pod(
@@ -496,3 +502,11 @@ class SimulatedRuntime:
         if container is None:
             raise NotFoundError(f"there is no container {container_id}")
         return container
+
+
+def _find_image_for_port(containers: Sequence[SimulatedContainer], port: int) -> str:
+    """Prefers the container that declares the port, and then the pod's first regular container."""
+    configs = [each.simulated_config for each in reversed(containers) if each.simulated_config is not None]
+    declaring = [each for each in configs if any(number == port for _, number in each.ports)]
+    regular = [each for each in configs if each.annotations.get(CONTAINER_TYPE) == "regular"]
+    return next((each.image for each in (*declaring, *regular, *configs)), "IMAGE")

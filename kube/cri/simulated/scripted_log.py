@@ -16,13 +16,14 @@ MAX_LINES: Final = 10_000
 
 
 class SimulatedLogSchedule(NamedTuple):
-    """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. The whole
-    sequence is written ``times`` times, once every ``period`` seconds.
+    """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. Those
+    from the index ``repeat_from`` on are written ``times`` times, once every ``period`` seconds.
     """
 
     lines: tuple[tuple[float, str], ...] = ()
     period: float = 0.0
     times: float = 1
+    repeat_from: int = 0
 
 
 def build_periodic_log_schedule(text: str, interval: float, times: float) -> SimulatedLogSchedule:
@@ -50,7 +51,8 @@ class ScriptedLog:
         pause: Callable[[float], Awaitable[None]],
     ) -> None:
         self._script = script
-        self._total = len(script.lines) * script.times if script.lines else 0
+        self._repeated = len(script.lines) - script.repeat_from
+        self._total = script.repeat_from + self._repeated * script.times if script.lines else 0
         self._status = status
         self._now = now
         self._pause = pause
@@ -60,18 +62,17 @@ class ScriptedLog:
         if not status.started_at or not script.lines:
             return range(0)
         age = (status.finished_at or self._now()) - status.started_at + 1e-6
-        whole = int(min(age / script.period, script.times)) if script.period else script.times - 1
+        repeating = max(age - script.lines[script.repeat_from][0], 0.0)
+        whole = int(min(repeating / script.period, script.times)) if script.period else script.times - 1
         in_last = bisect_right(script.lines, age - whole * script.period, key=lambda line: line[0])
-        end = int(min(whole * len(script.lines) + in_last, self._total))
+        end = int(min(whole * self._repeated + in_last, self._total))
         return range(max(0, end - MAX_LINES), end)
 
     def read_line(self, number: int) -> LogLine:
-        text = self._script.lines[number % len(self._script.lines)][1]
-        return LogLine(self._line_timestamp(number), f"{text}\n".encode())
-
-    def _line_timestamp(self, number: int) -> float:
-        before, index = divmod(number, len(self._script.lines))
-        return self._status().started_at + before * self._script.period + self._script.lines[index][0]
+        script = self._script
+        repetition = max(number - script.repeat_from, 0) // self._repeated
+        seconds, text = script.lines[number - repetition * self._repeated]
+        return LogLine(self._status().started_at + repetition * script.period + seconds, f"{text}\n".encode())
 
     async def wait_for_line(self, number: int) -> bool:
         while number >= self.available_line_range().stop:
@@ -79,5 +80,5 @@ class ScriptedLog:
             if status.finished_at:
                 return False
             is_next = number < self._total and status.started_at
-            await self._pause(max(self._line_timestamp(number) - self._now(), 0.001) if is_next else inf)
+            await self._pause(max(self.read_line(number).time - self._now(), 0.001) if is_next else inf)
         return True

@@ -2,14 +2,22 @@
 
 import asyncio
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
-from kube.cri.interface import RuntimeServiceError
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.cri.interface import ContainerState, RuntimeServiceError
+from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
+from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.streaming import ContainerLog, Terminal
 
@@ -43,7 +51,10 @@ class SimulatedStreams:
             return log
         container = self._runtime.get_container(container_id)
         behaviour = container.behaviour
-        script = scripted_log.SimulatedLogSchedule(behaviour.output)
+        period = behaviour.output_period
+        script = scripted_log.SimulatedLogSchedule(
+            behaviour.output, period, inf if period else 1, behaviour.output_repeat_from
+        )
         if behaviour.logs:
             script = scripted_log.build_periodic_log_schedule(
                 behaviour.logs, behaviour.log_interval, behaviour.log_repeat
@@ -70,10 +81,21 @@ class SimulatedStreams:
                 read,
                 lambda data, stream: terminal.write(data, error=stream == "stderr"),
             )
-        answers = container.behaviour.exec
-        return await scripted_commands.replay_scripted_command(
-            answers, command, terminal, self._clock.sleep, has_program=container.program is not None
+        replay = partial(
+            scripted_commands.replay_scripted_command,
+            container.behaviour.exec,
+            command,
+            terminal,
+            self._clock.sleep,
+            has_program=container.program is not None,
+            simulate=partial(_simulate_in_container, container),
         )
+        code = await _run_until(replay, partial(self._wait_for_exit, container))
+        return KILLED_EXIT_CODE if code is None else code
+
+    async def _wait_for_exit(self, container: SimulatedContainer) -> None:
+        while not container.status.finished_at and container.status.state is not ContainerState.EXITED:
+            await self._runtime.sleep_until_exit(container, inf)
 
     def close_pod_ports(self, pod_uid: str) -> None:
         """Does nothing, because this class opens no ports. If a host program runs for a simulated pod, that
@@ -84,13 +106,56 @@ class SimulatedStreams:
         return await asyncio.open_connection(*await self.port_address(pod_uid, port))
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
-        """Streams new log lines to the client and ignores its input."""
+        """Streams new log lines to the client, until the container exits or the client's input ends."""
+        copy_log = partial(self._copy_new_lines, container_id, terminal)
+        if terminal.has_stdin and not _outlasts_input(self._runtime.get_container(container_id), terminal):
+            await _run_until(copy_log, partial(scripted_commands.discard_input, terminal))
+        else:
+            await copy_log()
+
+    async def _copy_new_lines(self, container_id: str, terminal: Terminal) -> None:
         log = self.container_log(container_id)
         number = log.available_line_range().stop
         while await log.wait_for_line(number):
             number = max(number, log.available_line_range().start)
             await terminal.write(log.read_line(number).text)
             number += 1
+
+
+def _outlasts_input(container: SimulatedContainer, terminal: Terminal) -> bool:
+    """With ``stdinOnce``, as in ``kubectl run -i``, containerd keeps sending the output after the input has ended.
+    A simulated container does not notice that end, so this applies only if it exits by itself.
+    """
+    config = container.config or container.simulated_config
+    will_exit = container.program is not None or container.behaviour.run_time < inf
+    return config is not None and config.stdin_once and not terminal.is_tty and will_exit
+
+
+async def _run_until(
+    work: Callable[[], Awaitable[int | None]], end: Callable[[], Awaitable[None]]
+) -> int | None:
+    """Returns the result of ``work``, or cancels it and returns None when ``end`` returns."""
+
+    async def cancel_work_at_end() -> None:
+        with suppress(ConnectionError):
+            await end()
+        limit.reschedule(0)
+
+    with suppress(TimeoutError):
+        async with asyncio.timeout(None) as limit, TaskOwner("stream") as tasks:
+            tasks.start(cancel_work_at_end(), name="end")
+            return await work()
+    return None
+
+
+def _simulate_in_container(container: SimulatedContainer, command: tuple[str, ...]) -> CommandEffects | None:
+    """Simulates a plain command with the container's variables, and the files that it has touched."""
+    config = container.config or container.simulated_config
+    files = frozenset(container.behaviour.touched)
+    effects = simulate_command(command, () if config is None else config.envs, files)
+    if effects is not None and effects.touched:
+        container.behaviour = replace(container.behaviour, touched=tuple(files.union(effects.touched)))
+    return effects
 
 
 def _adapt_kubectl_cp(command: Sequence[str]) -> Sequence[str]:

@@ -23,6 +23,8 @@ Action = Literal["stdout", "stderr", "sleep", "stdin", "exit"]
 
 _DIRECTIVE: Final = re.compile(r"\[(exit|sleep|stdin)(?: +([^\]]+))?\]\s*")
 _SHELLS: Final = ("sh", "bash", "ash", "zsh")
+_SHELL_PREPARATIONS: Final = ("clear", "command", "type", "which")
+_DISCARDED_OUTPUT: Final = re.compile(r"[12&]?> ?(?:/dev/null|&[12])")
 
 
 class ScriptedCommandStep(NamedTuple):
@@ -125,3 +127,20 @@ def parse_shell_script(command: Sequence[str]) -> ShellOptions | None:
 
 def is_shell(command: Sequence[str]) -> bool:
     return bool(command) and command[0].rpartition("/")[2] in _SHELLS
+
+
+def opens_shell(command: Sequence[str]) -> bool:
+    """Recognizes a shell that reads its commands from stdin, and the scripts with which k9s and other
+    dashboards choose one, such as ``command -v bash >/dev/null && exec bash || exec sh``.
+    """
+    if (shell := parse_shell_script(command)) is None:
+        options = parse_shell_options(command[1:])
+        return is_shell(command) and not options.operands and "c" not in options.letters
+    script = _DISCARDED_OUTPUT.sub("", shell.operands[0])
+    statements = [words for each in re.split(r"[;&|()\n]", script) if (words := each.split())]
+    starts = [
+        words[1:] if words[0] == "exec" else words
+        for words in statements
+        if words[0] not in _SHELL_PREPARATIONS
+    ]
+    return bool(starts) and all(not parse_shell_script(each) and opens_shell(each) for each in starts)

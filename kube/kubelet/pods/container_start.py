@@ -187,6 +187,10 @@ class ContainerStarter:
             working_dir=container.working_dir,
             envs=tuple((each.name, each.value) for each in container.env) if container.env else (),
             annotations=_container_annotations(start.type, pod.spec.restart_policy),
+            ports=tuple((each.name, each.container_port) for each in container.ports)
+            if container.ports
+            else (),
+            stdin_once=container.stdin_once,
         )
 
     def _is_backing_off(self, pod: Pod, start: StartContainerAction, reference: ObjectReference) -> bool:
