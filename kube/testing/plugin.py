@@ -7,13 +7,19 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import ExitStack
 from importlib.util import find_spec
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
 from kube.base.extras import build_pip_install_command
-from kube.base.recent_output import RECORDERS, RecentOutput
+from kube.base.recent_output import (
+    RECORDERS,
+    SIMULATED_SUCCESS_LISTENERS,
+    SIMULATED_SUCCESS_REMEDIES,
+    RecentOutput,
+)
 from kube.testing.redirect import redirect_clients
 
 if TYPE_CHECKING:
@@ -29,6 +35,7 @@ fixture's cluster.
 """
 _WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
 _MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
+_MAX_NAMED_PODS: Final = 20
 
 _BLOCKED_LOOP_MESSAGE: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
@@ -213,10 +220,13 @@ def _explain_ignored_cluster_marker(item: pytest.Item) -> str:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol() -> Generator[None, object, object]:
-    RECORDERS.append(RecentOutput())
+    recorder = RecentOutput()
+    RECORDERS.append(recorder)
+    SIMULATED_SUCCESS_LISTENERS.append(recorder.simulated_successes.add)
     try:
         return (yield)
     finally:
+        SIMULATED_SUCCESS_LISTENERS.remove(recorder.simulated_successes.add)
         RECORDERS.pop()
 
 
@@ -226,6 +236,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if result.when == "teardown" and RECORDERS and RECORDERS[-1].unused_faults:
         # Further attributes of a report reach the main process of pytest-xdist.
         vars(result)["kube_unused_faults"] = RECORDERS[-1].unused_faults
+    if result.when == "teardown" and RECORDERS and RECORDERS[-1].simulated_successes:
+        vars(result)["kube_simulated_successes"] = sorted(RECORDERS[-1].simulated_successes)
     if result.failed and result.when != "teardown":
         for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
             if name != "kube_kubeconfig" or name in getattr(item, "fixturenames", ()):
@@ -247,5 +259,21 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
         for report in reports
         for message in getattr(report, "kube_unused_faults", ())
     }
-    for line in sorted(lines):
+    for line in (*sorted(lines), *_describe_simulated_successes(terminalreporter.stats)):
         terminalreporter.write_line(line)
+
+
+def _describe_simulated_successes(stats: dict[str, list[Any]]) -> Iterator[str]:
+    tests: dict[str, set[str]] = {}
+    for report in chain.from_iterable(stats.values()):
+        for pod in getattr(report, "kube_simulated_successes", ()):
+            tests.setdefault(pod, set()).add(report.nodeid.partition("[")[0])
+    if not tests:
+        return
+    yield "kube-actors: these pods succeeded only in simulation, because a command was not run:"
+    for pod in sorted(tests)[:_MAX_NAMED_PODS]:
+        first, *others = sorted(tests[pod])
+        yield f"  {pod} (in {first} and {len(others)} more)" if others else f"  {pod} (in {first})"
+    if len(tests) > _MAX_NAMED_PODS:
+        yield f"  and {len(tests) - _MAX_NAMED_PODS} more"
+    yield f"  {SIMULATED_SUCCESS_REMEDIES}"

@@ -349,6 +349,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
     from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
     from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
+    from kube.cli.up.simulated_successes import report_simulated_successes  # noqa: PLC0415  # likewise
 
     stream: Any = None
     if settings[
@@ -357,6 +358,7 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         stream = BackgroundStderr()
         click.get_current_context().call_on_close(stream.close)
     logging.configure(stream, log_level.upper())
+    click.get_current_context().with_resource(report_simulated_successes())
     run(
         run_cluster_until_stopped(
             settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard

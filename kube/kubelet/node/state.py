@@ -91,7 +91,7 @@ class NodeState:
         """The pod CIDR for the Node's first registration, or "". It is used only once, because another node
         may take the CIDR later.
         """
-        self._scripts = simulation
+        self.simulation = simulation
         """Provides the annotations that control simulated pods."""
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
         """Caches the last argument and result of the ``script`` method, which is called several times per pod sync."""
@@ -163,10 +163,10 @@ class NodeState:
 
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
-        if self._scripts is None:
+        if self.simulation is None:
             return pod.metadata.annotations
         if self._last_script is None or self._last_script[0] is not pod:
-            self._last_script = pod, self._scripts.script(pod)
+            self._last_script = pod, self.simulation.script(pod)
         return self._last_script[1]
 
     def pod_ip(self, status: PodStatus) -> str:

@@ -7,7 +7,7 @@ that order.
 import asyncio
 from collections.abc import Coroutine, Iterator
 from enum import Enum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
@@ -15,6 +15,8 @@ from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
+from kube.base.on_demand import LazyModule
+from kube.cri.simulated.behaviour import has_simulation_annotations
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import PodWorkerHost
@@ -27,6 +29,11 @@ from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
 from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
 from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields, merge_status
+
+if TYPE_CHECKING:
+    from kube.kubelet.simulated import notices
+else:
+    notices = LazyModule("kube.kubelet.simulated.notices")
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
@@ -173,6 +180,9 @@ class PodWorker:
         if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
             return
+        is_starting = status.phase == "Running" and self.pod.status.phase == "Pending"
+        if is_starting and (script := node.script(self.pod)) and has_simulation_annotations(script):
+            notices.report_ineffective_annotations(node, self.pod)
         await self._write_status(status)
         self._runtime.free_idle_start_stop_helpers()
         if self._runtime.wake_at is not None and not self._dirty:
@@ -267,7 +277,10 @@ class PodWorker:
         """
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
-            await self._write_status(build_terminal_pod_status(self._generate_status(terminal=True)))
+            status = build_terminal_pod_status(self._generate_status(terminal=True))
+            if status.phase == "Succeeded" and self.pod_with_latest_status.status.phase != "Succeeded":
+                await notices.report_simulated_success(self._node, self.pod)
+            await self._write_status(status)
         elif (
             self._written is not None
             and is_phase_terminal(self._written.phase)
@@ -332,6 +345,7 @@ class PodWorker:
         helper = self._node.helper
         try:
             if helper.update_simulation_annotations(self.pod):
+                notices.report_ineffective_annotations(self._node, self.pod)
                 self._runtime.probes.discard_probe_state()
                 self.request_sync()
         except ValueError as error:
