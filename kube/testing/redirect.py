@@ -22,6 +22,9 @@ def redirect_clients(patch: pytest.MonkeyPatch, kubeconfig: str) -> None:
     outer = {os.environ.get("KUBECONFIG") or default, default, str(Path(default)), _DEFAULT_PATH}
     patch.setenv("KUBECONFIG", kubeconfig)
     patch.delenv("KUBERNETES_SERVICE_HOST", raising=False)  # many programs try their pod's cluster first
+    # kr8s returns the first client that a thread has created, whichever kubeconfig is current.
+    if hasattr(kr8s_api := getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances"):
+        patch.setattr(kr8s_api, "_instances", {})
     for module_name, module in sys.modules.copy().items():
         if not issubclass(type(module), ModuleType) or module_name.startswith("kube."):
             continue

@@ -105,6 +105,13 @@ def to_single_line(data: bytes) -> bytes:
     return msgspec.json.format(data, indent=-1) if b"\n" in data else data
 
 
+def escape_line_separators(data: bytes) -> bytes:
+    """Escapes U+2028 and U+2029 in JSON, as Go's encoder does. Clients that use httpx end a line at them."""
+    if 0xE2 not in data:  # searching for one byte is much faster than for three
+        return data
+    return data.replace(b"\xe2\x80\xa8", rb"\u2028").replace(b"\xe2\x80\xa9", rb"\u2029")
+
+
 def parse_json_losslessly(data: bytes) -> JsonTree:
     """Parses JSON using ``JsonObjectPairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
     text = data.decode("utf-8", "replace")
