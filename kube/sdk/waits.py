@@ -6,8 +6,9 @@ from typing import Any, Final
 
 from kube.api import readiness
 from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.printers.registry import printer_for
 from kube.api.types.batch_v1 import Job
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.client.classes import codec
 from kube.client.errors import ClassMismatchError
 from kube.client.wait import ObjectWaiter
@@ -18,6 +19,7 @@ _FINAL_STATES: Final[dict[type, tuple[str, str]]] = {
 }
 _LIFECYCLE_STATES: Final = (
     "complete",
+    "completed",
     "failed",
     "succeeded",
     "running",
@@ -25,6 +27,13 @@ _LIFECYCLE_STATES: Final = (
     "ready",
     "containersready",
 )
+_GROUPS_OF_KINDS_WITH_STATUS_COLUMN: Final[dict[type, str]] = {
+    Job: "batch",
+    Node: "",
+    PersistentVolume: "",
+    PersistentVolumeClaim: "",
+    Pod: "",
+}
 _OWNERS_WITH_NEW_NAMES: Final = ("CronJob", "Job", "ReplicaSet", "DaemonSet")
 """Other owners, such as a StatefulSet or an operator, may create a finished object again under its name."""
 
@@ -47,13 +56,15 @@ class WaitCondition:
     def _parse_to_predicate(self, text: str) -> Callable[[Any], object]:
         goal = readiness.parse_goal(text)
         self._name = goal.name
-        return goal.is_met
+        if not goal.name or "=" in text:
+            return goal.is_met
+        return lambda obj: goal.is_met(obj) or _shows_status(obj, text.lower())
 
     def is_met(self, obj: Any) -> object:
         """Evaluates the condition on the object. Returns an awaitable if the predicate is async."""
         __tracebackhide__ = True
         if self._name:
-            self._seen.update(readiness.iter_state_names(obj))
+            self._seen.update(readiness.iter_state_names(obj), _list_shown_statuses(obj))
         self._mismatch = ""
         if obj is None:
             return False
@@ -99,6 +110,23 @@ class WaitCondition:
             return self._mismatch
         (nearest,) = get_close_matches(self._name.lower(), seen, 1, 0)
         return f'It has not had the condition "{self._name}". The nearest one that it has had is "{seen[nearest]}".\n'
+
+
+def _shows_status(obj: Any, name: str) -> bool:
+    """A phase or condition is left to its own rule, by which one of an older generation does not count."""
+    is_shown = name in map(str.lower, _list_shown_statuses(obj))
+    return is_shown and name not in map(str.lower, readiness.iter_state_names(obj))
+
+
+def _list_shown_statuses(obj: Any) -> list[str]:
+    """Returns the column STATUS of ``kubectl get``, and each of its parts, as in ``Ready,SchedulingDisabled``."""
+    group = _GROUPS_OF_KINDS_WITH_STATUS_COLUMN.get(type(obj))
+    if group is None:
+        return []
+    printer = printer_for(group, obj.kind)
+    index = [column.name for column in printer.columns].index("Status")
+    shown = str(printer.cells(obj, 0.0)[index])
+    return [each for each in (shown, *shown.split(",")) if each]
 
 
 def _is_ready(obj: Any) -> bool:
