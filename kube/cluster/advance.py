@@ -38,8 +38,10 @@ def require_clock_jump_support(
     watchers = (watch.call for watch in loopback.interceptor.watches if watch.call.agent is not None)
     joined = sorted({call.user for call in watchers if call.user.startswith(NODE_PREFIX)})
     has_directory = config.data_dir is not None
+    shared = "other processes can use its store, and their leases would expire"
     reasons = {
-        "other processes can use its store, and their leases would expire: use a store in memory": config.is_store_shared,
+        f"{shared}: leave out --store or store=, to use a store in memory": config.store is not None,
+        f"{shared}: leave out --etcd-port or etcd_listen=": config.etcd_listen is not None,
         "the next start would find objects from the future: leave out the data directory": has_directory,
         "real containers keep the host's time: use simulated nodes": bool(runtimes - {RUNTIMES[0]}),
         f"kubelets in other processes would miss their heartbeats: stop {', '.join(joined)}": bool(joined),

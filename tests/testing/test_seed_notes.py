@@ -213,3 +213,10 @@ def test_the_summary_merges_settings_and_names_the_tests(run_shop):
     assert library == "kube_simulation: Pass it. (in a, b, c and 2 more)"
     assert settings.startswith("kube_simulation: settings (gc.set_threshold, socket.setdefaulttimeout) were")
     assert settings.endswith("(in a)")
+
+
+def test_the_library_that_a_fresh_library_imports_is_named(run_shop, tmp_path):
+    (tmp_path / "site-packages/box_office.py").write_text("import tickets")
+    (note,) = run_shop("import box_office", fresh_modules=["box_office"])
+    assert 'state of tickets. Pass fresh_modules=["box_office", "tickets"].' in note
+    assert not run_shop("import box_office", fresh_modules=["box_office", "tickets"])

@@ -61,9 +61,14 @@ def describe_shared_libraries(
 ) -> Iterator[str]:
     """Yields lines for pytest's summary. Call it once, at the end of a run."""
     of_applications: Counter[str] = Counter()
+    of_fresh_libraries: Counter[str] = Counter()
+    unknown_fresh = set(fresh).difference(_SAFE, checked)
     for container in containers:
         own = [each for name, each in container.modules.items() if name.partition(".")[0] not in fresh]
         of_applications.update(_select_packages(_find_imports(own)) - container.packages.difference(fresh))
+        # A container's own copy of a library can still keep its state in a second one.
+        copies = [each for name, each in container.modules.items() if name.partition(".")[0] in unknown_fresh]
+        of_fresh_libraries.update(_select_packages(_find_imports(copies)) - container.packages)
     of_functions: Counter[str] = Counter()
     for function in usage.functions:
         of_functions.update(_find_libraries_of_function(function))
@@ -77,10 +82,10 @@ def describe_shared_libraries(
             of_applications[library] += 1  # a failed import leaves no module behind
         if attempt.application in _IMPORTED:
             yield from _describe_failed_import(attempt, library, fresh)
-    _USERS.update(of_applications + of_functions)
+    _USERS.update((of_applications | of_fresh_libraries) + of_functions)
     yield from _describe_inseparable({*of_applications, *of_functions}.difference(checked), fresh)
     # Coroutine functions share even the libraries in fresh_modules.
-    shared = (of_applications.keys() - fresh) | of_functions.keys()
+    shared = (of_applications.keys() - fresh) | of_fresh_libraries.keys() | of_functions.keys()
     unknown = shared.difference(_SAFE, sys.stdlib_module_names, checked, ["__main__"])
     if names := {each for each in unknown if _USERS[each] > 1 and sys.modules.get(each) is not None}:
         yield _describe_unchecked(names, fresh, checked, has_functions=not names.isdisjoint(of_functions))
