@@ -34,6 +34,12 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
 @require_programs_option
 @host_image_option
 @click.option(
+    "--simulation",
+    "simulation_file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="A YAML file that says what simulated pods do, as for kube up. It needs --runtime simulated.",
+)
+@click.option(
     "--skip-docker-build",
     is_flag=True,
     help="Also add a program docker that skips docker build for images with a rule, and passes other commands to Docker.",
@@ -47,6 +53,7 @@ def kind(
     programs_file: Path | None,
     require_programs: bool,
     host_images: tuple[str, ...],
+    simulation_file: Path | None,
     skip_docker_build: bool,
 ) -> None:
     """Print a directory with a kind replacement that creates kube-actors clusters.
@@ -62,6 +69,8 @@ def kind(
         )
     if require_programs and not (images and runtime == "simulated"):
         raise click.UsageError("--require-programs needs --runtime simulated, and --programs or --host-image")
+    if simulation_file is not None:
+        _check_simulation(simulation_file, runtime)
     gates = _parse_feature_gates(feature_gates, kubernetes_version) if feature_gates else {}
     chosen = json.dumps(
         {
@@ -70,6 +79,7 @@ def kind(
             "programs": programs,
             "programs_file": None if programs_file is None else str(programs_file.absolute()),
             "require_programs": require_programs,
+            "simulation_file": None if simulation_file is None else str(simulation_file.absolute()),
             "kubernetes_version": kubernetes_version,
             "feature_gates": gates,
         }
@@ -78,6 +88,14 @@ def kind(
     if skip_docker_build:
         wrappers["docker"] = (*PYTHON, "kube.cli.kind.docker", json.dumps(images))
     click.echo(write_wrapper_scripts("kind", wrappers))
+
+
+def _check_simulation(file: Path, runtime: str) -> None:
+    from kube.cli.kind.settings import read_simulation  # noqa: PLC0415  # lazy import: only --simulation needs it
+
+    if runtime != "simulated":
+        raise click.UsageError("--simulation needs --runtime simulated")
+    read_simulation(file)
 
 
 def _list_images_with_rules(

@@ -78,9 +78,10 @@ def main() -> None:
         redirect_output_to_log(named)
         (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name
         from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
+        from kube.cli.kind.component_pods import KindCluster  # noqa: PLC0415  # likewise
 
         logging.configure(level="WARNING")
-        run(run_cluster_until_signal(settings, partial(_register_cluster, named)))
+        run(run_cluster_until_signal(settings, partial(_register_cluster, named), KindCluster))
     except (CommandError, ConfigFileError, KubeconfigError, OSError) as error:
         sys.exit(f"ERROR: failed to create cluster: {error}")
 

@@ -11,10 +11,10 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.apimachinery.config_files import FieldError, Path, build_error_at_field_path
+from kube.apimachinery.config_files import ConfigFileError, FieldError, Path, build_error_at_field_path
 from kube.apimachinery.json.depth import count_brackets_deeper_than
 from kube.base.version import KUBERNETES_VERSIONS
-from kube.cli.errors import warn
+from kube.cli.errors import CommandError, warn
 from kube.cli.flags.programs import load_image_rules
 from kube.cli.kind import control_plane, nodes
 from kube.cli.kind.clusters import AUDIT_LOG, get_named_cluster
@@ -26,6 +26,7 @@ from kube.cri.network.node_network import NODE_CIDRS
 from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
 from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.registries import RegistrySettings
+from kube.kubelet.simulated.cluster_script import ClusterScript
 
 Network = IPv4Network | IPv6Network
 _NETWORKING: Final = "ClusterConfiguration.networking."
@@ -43,6 +44,7 @@ class Options(msgspec.Struct, frozen=True, kw_only=True):
     programs: tuple[str, ...] = ()
     programs_file: str | None = None
     require_programs: bool = False
+    simulation_file: str | None = None
     kubernetes_version: str | None = None
     feature_gates: Mapping[str, bool] = {}
 
@@ -88,6 +90,8 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
         message := describe_unadapted_rules((*rules, *parse_host_images(options.host_images)))
     ):
         warn([message])
+    if options.simulation_file is not None:
+        settings["simulation"] = read_simulation(pathlib.Path(options.simulation_file))
     return settings | {
         "runtime": options.runtime,
         "host_images": options.host_images,
@@ -95,6 +99,17 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
         "require_programs": options.require_programs,
         "registry_mirrors": _take_registry_mirrors(config, options),
     }
+
+
+def read_simulation(file: pathlib.Path) -> ClusterScript:
+    """Raises CommandError."""
+    try:
+        script = ClusterScript.read(file)
+    except (ConfigFileError, OSError) as error:
+        raise CommandError(str(error)) from None
+    if script.nodes:
+        raise CommandError(f"{file} has nodes: remove them, because kind's own file defines the nodes")
+    return script
 
 
 def _image_version(image: str) -> str:

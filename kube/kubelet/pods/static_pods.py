@@ -10,13 +10,14 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
+from kube.api.helpers.pods import CONFIG_SOURCE_ANNOTATION
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.mirror_pods import MirrorPodManager
-from kube.kubelet.pods.static_manifests import MAX_SIZE, read_static_pod
+from kube.kubelet.pods.static_manifests import IN_PROCESS_SOURCE, MAX_SIZE, read_static_pod
 from kube.kubelet.pods.status_manager import StatusManager
 
 POLL_INTERVAL_SECONDS: Final = 1.0
@@ -130,7 +131,11 @@ class StaticPodManager:
         running = self._running.get(_pod_key(mirror))
         if running is None:
             # A node copied from a real cluster (``described``) has no manifests, so it keeps its mirror pods.
-            if not gone and (self._state.config.described is None or mirror.metadata.deletion_timestamp):
+            is_kept = (
+                self._state.config.described is not None
+                or mirror.metadata.annotations.get(CONFIG_SOURCE_ANNOTATION) == IN_PROCESS_SOURCE
+            )
+            if not gone and (not is_kept or mirror.metadata.deletion_timestamp):
                 self._host.start(self._delete_mirror_pod(mirror), "delete mirror pod")
             return
         known = running.mirror.mirror

@@ -266,3 +266,27 @@ def test_real_nodes_have_the_ports_mounts_subnets_and_images(real_node: None, sh
     (log,) = shell.home.glob("logs/shop8140-worker/pods/default_web_*/web/0.log")
     assert "Read-only file system" in log.read_text()
     assert "10.60.0.1\n" in log.read_text()
+
+
+@pytest.mark.long
+async def test_kube_system_shows_the_components_and_pods_follow_the_rules(shell: Shell) -> None:
+    (shell.home / "rules.yaml").write_text("pods: [{image: web, script: {exit-code: 3}}]")
+    (shell.home / "nodes.yaml").write_text("nodes: [{name: a}]")
+    assert "needs --runtime simulated" in shell.run("kube kind --simulation rules.yaml", code=2).stderr
+    assert "has nodes" in shell.run("kube kind --runtime simulated --simulation nodes.yaml", code=1).stderr
+    shell.install("--runtime simulated --simulation rules.yaml")
+    roles = "nodes: [{role: control-plane}, {role: control-plane}, {role: worker}]"
+    shell.run("cd /; kind create cluster --config -", HEAD + roles)
+    async with Client.from_kubeconfig(shell.kubeconfig) as client:
+        pods = await client.list("pods", namespace="kube-system", field_selector="status.phase=Running")
+        assert {(pod.metadata.labels["component"], pod.spec.node_name) for pod in pods} == {
+            (component, node)
+            for component in ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+            for node in ("kind-control-plane", "kind-control-plane2")
+        }
+        await client.apply(build_pod(spec={"restartPolicy": "Never"}))
+        await client.wait_for("pod/web", "Error", timeout=READY)
+        await client.delete(pods[0])
+        await client.wait_for_deletion(pods[0], timeout=READY)
+        await client.wait_for("pod", pods[0].metadata.name, namespace="kube-system", timeout=READY)
+        assert (await client.get(pods[1])).metadata.uid == pods[1].metadata.uid
