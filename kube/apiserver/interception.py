@@ -144,6 +144,16 @@ class ApiRequestInterceptor:
         """The fault injector, or None while no faults are configured."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
+        self._log_with_components: RequestLog | None = None
+
+    def log_components(self) -> RequestLog:
+        """Returns a second log, which from now on gets the requests of the built-in components too. It is
+        separate, so that heartbeats don't displace the requests of clients.
+        """
+        if self._log_with_components is None:
+            self._log_with_components = RequestLog()
+            self.listeners.append(self._log_with_components.add)
+        return self._log_with_components
 
     async def filter(self, inner: Inner, exchange: RequestState) -> HandlerResponse:
         """An HTTP filter that logs the requests that never reach the API backend."""

@@ -10,6 +10,7 @@ from kube import ConflictError
 from kube.api.types.authentication_v1 import UserInfo
 from kube.cli.main import kube
 from kube.testing import KubeServer
+from tests.cri.programs.workloads import build_deployment
 
 
 def said(path: str | Path, command: str) -> str:
@@ -70,3 +71,29 @@ def test_members_of_the_store_are_stopped_and_started_even_without_a_quorum() ->
         server.client.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a"}})
         assert said(path, f"fault start {follower}") == follower
         assert "running already" in said(path, "fault start")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "missing_writer"),
+    [
+        ("controller-manager", "deployment-controller"),
+        ("scheduler", "system:kube-scheduler"),
+        ("node-0", "system:node:node-0"),
+    ],
+)
+def test_a_stopped_component_writes_nothing_until_it_is_started(name: str, missing_writer: str) -> None:
+    with KubeServer(test_bench=True) as server:
+        path = server.kubeconfig
+        assert "has not been stopped" in said(path, f"fault start {name}")
+        for start, app in ((f"fault start {name}", "one"), ("fault start", "two")):
+            assert said(path, f"fault stop {name}") == f"{name}\n"
+            assert "stopped already" in said(path, f"fault stop {name}")
+            said(path, "requests --clear")
+            server.client.apply(build_deployment(2, name=app))
+            server.advance("5s")
+            assert missing_writer not in said(path, "requests --components --writes")
+            assert said(path, start) == f"{name}\n"
+            server.client.wait_for("deployment", app)
+            assert missing_writer in said(path, "requests --components --writes")
+            assert missing_writer not in said(path, "requests")

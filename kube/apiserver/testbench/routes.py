@@ -35,6 +35,7 @@ def build_routes(
 ) -> dict[tuple[str, str], Route]:
     """Returns the routes, keyed by HTTP method and name. ``snapshot`` returns the contents of a snapshot file."""
     log = interceptor.requests
+    log_with_components = interceptor.log_components()
 
     def find_rules(query: dict[str, str]) -> list[Rule]:
         (id_,) = parse_parameters(query, id="")
@@ -63,18 +64,20 @@ def build_routes(
         return [_removed_rule_to_dict(rule) for rule in found]
 
     async def list_requests(query: dict[str, str], _: bytes) -> object:
-        user, agent, writes = parse_parameters(query, user="", agent="", writes="false")
-        if writes not in ("true", "false"):
-            raise ValueError(f"writes is true or false, not {writes!r}")
-        select = log.writes if writes == "true" else log.select
+        user, agent, writes, components = parse_parameters(
+            query, user="", agent="", writes="false", components="false"
+        )
+        chosen = log_with_components if _parse_bool("components", components) else log
+        select = chosen.writes if _parse_bool("writes", writes) else chosen.select
         return {
             "items": list(map(_escape_surrogates, select(user=user, agent=agent))),
-            "dropped": log.dropped,
+            "dropped": chosen.dropped,
         }
 
     async def clear_requests(query: dict[str, str], _: bytes) -> object:
         parse_parameters(query)
         log.clear()
+        log_with_components.clear()
         return {}
 
     async def get_role(query: dict[str, str], _: bytes) -> object:
@@ -123,6 +126,12 @@ def parse_parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
         remedy = suggest_name(name, [*defaults], "parameters") if defaults else "this route has none"
         raise ValueError(f"there is no parameter {name!r}: {remedy}")
     return [query.get(name, default) for name, default in defaults.items()]
+
+
+def _parse_bool(name: str, text: str) -> bool:
+    if text not in ("true", "false"):
+        raise ValueError(f"{name} is true or false, not {text!r}")
+    return text == "true"
 
 
 def _escape_surrogates(request: LoggedRequest) -> LoggedRequest:
