@@ -61,6 +61,7 @@ nav:
 - Use and watch it from any client:
   - docs/start/watching.md
   - docs/start/kubectl.md
+  - docs/guides/components-at-work.md
   - docs/guides/dashboard.md
   - docs/guides/health.md
   - docs/guides/why.md
@@ -77,6 +78,7 @@ nav:
   - benchmarks/README.md
 - Test:
   - docs/start/testing-operators.md
+  - docs/guides/recipes.md
   - docs/guides/testing-services.md
   - docs/guides/test-bench.md
   - docs/guides/scripted-pods.md
