@@ -1,6 +1,7 @@
 """The streams of pods. ``test_front_door.py`` uses them with a cluster."""
 
 import asyncio
+import inspect
 from contextlib import suppress
 
 import pytest
@@ -61,3 +62,24 @@ async def test_a_cancelled_loop_over_a_silent_log_releases_the_stream():
             async for _ in LogLines(chunks(), {}):
                 timeout.reschedule(0)
     await asyncio.wait_for(released.wait(), 30)
+
+
+async def test_a_log_closes_with_its_cancelled_reader_even_if_the_task_is_kept():
+    opened, closed = asyncio.Event(), asyncio.Event()
+
+    async def chunks():
+        try:
+            opened.set()
+            yield await asyncio.Future()
+        finally:
+            closed.set()
+
+    async def follow(lines):
+        assert inspect.isasyncgen(lines)
+        async for _ in lines:
+            pass
+
+    task = asyncio.create_task(follow(LogLines(chunks(), {})))
+    await asyncio.wait_for(opened.wait(), 10)
+    task.cancel()
+    await asyncio.wait_for(closed.wait(), 10)

@@ -4,8 +4,9 @@ import asyncio
 import threading
 from collections.abc import Callable
 from typing import Final, Literal
+from weakref import WeakSet
 
-from kube.cri.programs.log_files import MAX_CHUNK_LINES, LogFiles
+from kube.cri.programs.log_files import MAX_CHUNK_LINES, MAX_FILES, KeptFile, LogFiles
 from kube.cri.streaming import LogLine
 
 MAX_LOG_BYTES: Final = 10 * 1024 * 1024
@@ -24,7 +25,7 @@ class HostProgramContainerLog:
 
     def __init__(self, now: Callable[[], float], files: LogFiles | None = None) -> None:
         self.files = files
-        self.readers = 0
+        self.readers: WeakSet[LogReader] = WeakSet()
         self.on_error: Callable[[OSError], None] = lambda _: None
         self.on_line: Callable[[bytes], None] = lambda _: None
         self._now = now
@@ -38,22 +39,23 @@ class HostProgramContainerLog:
         self._changed = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._thread = threading.get_ident()
+        if files is not None:
+            files.before_removal = self._offer_file
 
     def available_line_range(self) -> range:
         return range(self._start if self.files is None else self.files.start, self._start + len(self._lines))
 
     def read_line(self, number: int) -> LogLine:
-        if self.files is None or number >= self._start:
-            return self._lines[number - self._start]
         first, lines = self._last_read
         if not first <= number < first + len(lines):
-            first, lines = self._last_read = self.files.read_chunk(number)
+            first, lines = self._last_read = self.read_chunk(number)
         return lines[number - first]
 
-    def close(self) -> None:
-        """Ends one reader's use. The log stays usable."""
-        self.readers -= 1
-        self._last_read = 0, []
+    def read_chunk(self, number: int) -> tuple[int, list[LogLine]]:
+        """Like ``LogFiles.read_chunk``, but also for the lines in memory."""
+        if self.files is None or number >= self._start:
+            return number, [self._lines[number - self._start]]
+        return self.files.read_chunk(number)
 
     async def wait_for_line(self, number: int) -> bool:
         while number >= self._start + len(self._lines):
@@ -117,22 +119,27 @@ class HostProgramContainerLog:
         self.on_line = lambda _: None
         self._changed.set()
 
-    def add_reader(self) -> None:
-        """The reader must call ``close``. The first one indexes the files of an earlier process."""
-        self.readers += 1
+    def open(self) -> "LogReader":
+        """The caller must close the reader. The first one indexes the files of an earlier process."""
         if self.files is not None and self._is_complete and not self._start and not self._lines:
             self.files.load_index()
             self._start = self.files.stop
+        self.readers.add(reader := LogReader(self))
+        return reader
 
-    def move_to_memory(self) -> None:
-        """Lets the current readers finish, as they could with an open file that was removed. Raises OSError."""
-        if self.files is not None:
-            numbers = self.available_line_range()
-            self._lines = [self.read_line(number) for number in numbers]
-            self._start = numbers.start
-            self._size = _weigh(self._lines)
-            self.files.remove_oldest()
-            self.files = None
+    def _offer_file(self, number: int) -> None:
+        if self.readers and self.files is not None and (file := self.files.keep(number)) is not None:
+            for reader in self.readers:
+                reader.keep(file)
+
+    def detach_readers(self) -> None:
+        """Lets the current readers finish without the log's folder, which is about to be removed."""
+        if self.readers and self.files is not None:
+            self.flush()
+            for number in sorted(self.files.sizes):
+                self._offer_file(number)
+            for reader in self.readers:
+                reader.shared_from = self._start
 
     def remove_files(self, notice: str) -> None:
         """Readers that have not reached the end get the notice, so that the log never looks complete."""
@@ -140,9 +147,57 @@ class HostProgramContainerLog:
             return
         self.files.remove_oldest()
         self.files = None
+        self._last_read = 0, []
         self._start -= 1
         self._lines.insert(0, LogLine(self._now(), f"[{notice}]\n".encode(), "stderr"))
         self._size += _weigh(self._lines[:1])
+
+
+class LogReader:
+    """One reader's view of a log. Implements ClosableLog.
+
+    It keeps the files that it has not read when they are removed, as the kubelet's readers do. So that a stalled
+    reader can't fill the disk, it keeps only as many as the log had lines in when it was opened.
+    """
+
+    def __init__(self, log: HostProgramContainerLog) -> None:
+        self.wait_for_line = log.wait_for_line
+        self.shared_from = 0
+        """Earlier lines must not be read from the log itself."""
+        self._log = log
+        self._start = self._position = log.available_line_range().start
+        self._kept: list[KeptFile] = []
+        self._chunk: tuple[int, list[LogLine]] = 0, []
+
+    def available_line_range(self) -> range:
+        return range(self._start, self._log.available_line_range().stop)
+
+    def read_line(self, number: int) -> LogLine:
+        """For a line that is gone, returns an empty one, and moves the start of the range past the gap."""
+        if self._kept and number == self._position + 1 and self._kept[0].lines.stop <= self._position:
+            del self._kept[0]
+        self._position = number
+        first, lines = self._chunk
+        if not first <= number < first + len(lines):
+            kept = next((each for each in self._kept if number < each.lines.stop), None)
+            start = (
+                max(self._log.available_line_range().start, self.shared_from)
+                if kept is None
+                else kept.lines.start
+            )
+            if number < start:
+                self._start = start
+                return LogLine(0.0, b"")
+            first, lines = self._chunk = (kept or self._log).read_chunk(number)
+        return lines[number - first]
+
+    def keep(self, file: KeptFile) -> None:
+        if self._position < file.lines.stop and len(self._kept) <= MAX_FILES:
+            self._kept.append(file)
+
+    def close(self) -> None:
+        self._log.readers.discard(self)
+        self._kept.clear()
 
 
 def _weigh(lines: list[LogLine]) -> int:

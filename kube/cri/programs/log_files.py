@@ -1,18 +1,21 @@
-"""The files of one container's log. They are open only during a read or a write, to save descriptors.
+"""The files of one container's log. To save descriptors, a file stays open only if it is removed while a reader needs it.
 
 A file is a series of chunks, each a header and a MessagePack array of lines. Releases up to 0.9.0 wrote one bare array.
 """
 
 import struct
+import sys
 import zlib
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from io import BytesIO
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import BinaryIO, Final, NamedTuple
 
 import msgspec
 
+from kube.base.process.descriptors import require_free_descriptor
 from kube.cri.streaming import LogLine
 
 MAX_FILE_BYTES: Final = 10 << 20
@@ -33,6 +36,33 @@ class _Chunk(NamedTuple):
     offset: int
     size: int
     crc: int
+    lines: int
+
+
+def _find_chunk(chunks: list[_Chunk], line: int) -> _Chunk:
+    return chunks[bisect_right(chunks, line, key=lambda each: each.first_line) - 1]
+
+
+def _read_chunk(file: BinaryIO, chunk: _Chunk) -> tuple[int, list[LogLine]]:
+    file.seek(chunk.offset)
+    if zlib.crc32(data := file.read(chunk.size)) == chunk.crc:
+        return chunk.first_line, _decode_lines(data)
+    return chunk.first_line, [_LOST, *[LogLine(0.0, b"")] * (chunk.lines - 1)]
+
+
+class KeptFile:
+    """A file that can still be read after its removal. Readers share it, and it closes with the last of them."""
+
+    def __init__(self, file: BinaryIO, chunks: list[_Chunk]) -> None:
+        self._file = file
+        self._chunks = chunks
+        self.lines = range(chunks[0].first_line, chunks[-1].first_line + chunks[-1].lines)
+
+    def read_chunk(self, line: int) -> tuple[int, list[LogLine]]:
+        return _read_chunk(self._file, _find_chunk(self._chunks, line))
+
+    def __del__(self) -> None:
+        self._file.close()
 
 
 class LogFiles:
@@ -49,6 +79,8 @@ class LogFiles:
         self._stem = stem
         self._on_resize = on_resize
         self._chunks: list[_Chunk] = []
+        self.before_removal: Callable[[int], None] = lambda _: None
+        """Gets the number of each file that is about to be removed."""
 
     @property
     def start(self) -> int:
@@ -77,19 +109,27 @@ class LogFiles:
 
     def _add_chunk(self, lines: int, file: int, offset: int, size: int, crc: int) -> None:
         if lines:
-            self._chunks.append(_Chunk(self.stop, file, offset, size, crc))
+            self._chunks.append(_Chunk(self.stop, file, offset, size, crc, lines))
             self.stop += lines
 
     def read_chunk(self, line: int) -> tuple[int, list[LogLine]]:
         """Returns the number of the first line, and the lines, of the chunk that has this line. Raises OSError."""
-        index = bisect_right(self._chunks, line, key=lambda each: each.first_line)
-        chunk = self._chunks[index - 1]
+        chunk = _find_chunk(self._chunks, line)
         with suppress(FileNotFoundError), self.get_path(chunk.file).open("rb") as file:
-            file.seek(chunk.offset)
-            if zlib.crc32(data := file.read(chunk.size)) == chunk.crc:
-                return chunk.first_line, _decode_lines(data)
-        stop = self._chunks[index].first_line if index < len(self._chunks) else self.stop
-        return chunk.first_line, [_LOST, *[LogLine(0.0, b"")] * (stop - chunk.first_line - 1)]
+            return _read_chunk(file, chunk)
+        return _read_chunk(BytesIO(), chunk)
+
+    def keep(self, number: int) -> KeptFile | None:
+        """Returns None if the file has no lines, or can't be opened."""
+        if chunks := [each for each in self._chunks if each.file == number]:
+            with suppress(OSError):
+                require_free_descriptor()
+                path = self.get_path(number)
+                # Windows can't remove a file that is open.
+                return KeptFile(
+                    BytesIO(path.read_bytes()) if sys.platform == "win32" else path.open("rb"), chunks
+                )
+        return None
 
     def load_index(self) -> None:
         """Finds the chunks that an earlier process has written."""
@@ -112,6 +152,7 @@ class LogFiles:
         removed = 0
         while len(self.sizes) > keep:
             number = min(self.sizes)
+            self.before_removal(number)
             removed += self.sizes.pop(number)
             with suppress(OSError):
                 self.get_path(number).unlink()

@@ -14,6 +14,7 @@ from kube.cri.streaming import ClosableLog, ContainerLog, LogLine
 
 CHUNK_SIZE: Final = 64 * 1024
 """The approximate number of bytes that ``read_log`` yields at a time."""
+_GAP_NOTICE: Final = b"[lines are missing here: they were removed from the log before they were read]\n"
 
 
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
@@ -26,9 +27,15 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
         piece = bytearray()
         while True:
             # Without follow, lines that are written during the request would exceed tailLines.
-            end = log.available_line_range().stop if options.follow else lines.stop
+            available = log.available_line_range()
+            end = available.stop if options.follow else lines.stop
+            if number < available.start and (options.follow or number < end):
+                piece += _GAP_NOTICE if is_new_line else b"\n" + _GAP_NOTICE
+                number, is_new_line = available.start, True
             while number < end and len(piece) < CHUNK_SIZE:
                 line = log.read_line(number)
+                if not line.text and number < log.available_line_range().start:
+                    break
                 if options.timestamps and is_new_line:
                     piece += _format_timestamp(line)
                 piece += line.text
@@ -39,9 +46,8 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
                 if left is not None and (left := left - len(piece)) <= 0:
                     return
                 piece.clear()
-            elif not options.follow or not await log.wait_for_line(number):
+            elif number >= end and not (options.follow and await log.wait_for_line(number)):
                 return
-            number = max(number, log.available_line_range().start)  # the oldest lines may have been dropped
     finally:
         if isinstance(log, ClosableLog):
             log.close()

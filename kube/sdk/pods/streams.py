@@ -8,7 +8,9 @@ from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager, suppress
 from subprocess import CalledProcessError, CompletedProcess
-from typing import Any, Protocol
+from types import AsyncGeneratorType
+from typing import Any, Final, Protocol
+from weakref import WeakKeyDictionary, ref
 
 from kube.apimachinery.errors import ApiError
 from kube.base.acceptor import ConnectionAcceptor
@@ -17,6 +19,10 @@ from kube.base.logging import get_logger
 from kube.client.errors import ClientClosedError
 from kube.client.interface import Request
 from kube.client.resumable import PendingCalls, ResumableCall
+
+_CANCELLED_READS: Final[WeakKeyDictionary[asyncio.Task[Any], ref[asyncio.CancelledError]]] = (
+    WeakKeyDictionary()
+)
 
 
 class PodStreams(Protocol):
@@ -52,6 +58,9 @@ async def run_command(
 class LogLines(AsyncGenerator[str, None]):
     """The lines of a log, without line breaks. A real generator would end when a timeout cancels a read."""
 
+    # Frameworks choose how to stream a value with inspect.isasyncgen, which calls isinstance.
+    __class__: Any = AsyncGeneratorType
+
     def __init__(self, chunks: AsyncGenerator[bytes, None], pending: PendingCalls) -> None:
         self._batches = _split_lines(chunks)
         self._read = ResumableCall[list[str]](pending)
@@ -69,6 +78,9 @@ class LogLines(AsyncGenerator[str, None]):
         except ClientClosedError:
             if not self._is_closed:
                 raise
+        except asyncio.CancelledError as error:
+            _release_frames_with_task(error)
+            raise
         finally:
             self._is_reading = False
         if self._is_closed:
@@ -91,6 +103,22 @@ class LogLines(AsyncGenerator[str, None]):
     def __del__(self) -> None:
         # An `async for` that is cancelled does not close its iterator.
         self._read.cancel_soon()
+
+
+def _release_frames_with_task(error: asyncio.CancelledError) -> None:
+    """A cancelled task keeps its error, whose traceback would keep the log and its connection open.
+
+    The log can't simply be closed, because another task may read on, as after ``asyncio.wait_for``.
+    """
+    if (task := asyncio.current_task()) is not None:
+        if task not in _CANCELLED_READS:
+            task.add_done_callback(_drop_traceback)
+        _CANCELLED_READS[task] = ref(error)
+
+
+def _drop_traceback(task: asyncio.Task[Any]) -> None:
+    if (error := _CANCELLED_READS.pop(task)()) is not None:
+        error.__traceback__ = None
 
 
 async def _split_lines(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[list[str], None]:

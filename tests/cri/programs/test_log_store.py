@@ -143,3 +143,29 @@ async def test_logs_are_synced_together_in_another_thread(store, tmp_path, monke
     ((thread, paths),) = calls
     assert thread != threading.get_ident()
     assert {"a.a.0.log", "b.b.0.log", tmp_path.name} <= {each.name for each in paths}
+
+
+@pytest.mark.parametrize("follow", [False, True])
+async def test_paused_readers_keep_what_they_have_opened_and_are_told_of_a_gap(store, monkeypatch, follow):
+    monkeypatch.setattr(log_files, "MAX_FILE_BYTES", 200_000)
+    log = write(store, "a", exits=False)
+    readers = [read_log(store.open("a"), PodLogOptions(follow=follow), 0) for _ in range(2)]
+    beginnings = [await anext(each) for each in readers]
+    for line in LINES * 10:
+        log.write(line)
+    log.mark_complete()
+    for reader, beginning in zip(readers, beginnings, strict=True):
+        lines = b"".join([beginning, *[each async for each in reader]]).splitlines(keepends=True)
+        assert lines[: len(LINES)] == LINES
+        assert sum(each.startswith(b"[lines are missing here") for each in lines) == follow
+        assert lines[-1] == LINES[-1]
+        assert len(lines) < 4 * len(LINES)
+
+
+async def test_a_reader_finishes_after_the_stop_without_the_folder(store, tmp_path):
+    write(store, "a")
+    reader = store.open("a")
+    await store.aclose()
+    shutil.rmtree(tmp_path / "program_logs")
+    assert await read(reader) == LINES
+    assert not (tmp_path / "program_logs").exists()
