@@ -381,6 +381,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """
     node_counts: Mapping[str, tuple[float, ...]] = {}
     """The number of nodes in each node group over time."""
+    nodes_in_use: tuple[float, ...] = ()
+    """For each period, the nodes that have a pod other than static pods and those of DaemonSets."""
     node_hours: float = 0.0
     """The hours for which the nodes existed, summed over all nodes."""
     cost: float | None = None

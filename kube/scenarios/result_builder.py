@@ -120,6 +120,7 @@ def build_scenario_result(
             f"{name}: {reason}: {message}" for (name, reason), message in measured.warnings.items()
         ),
         node_counts={name: round_values(level.period_means(now)) for name, level in fleet.groups.items()},
+        nodes_in_use=round_values(collector.nodes_in_use.period_means(now)),
         node_hours=round(fleet.node_hours(now), 4),
         cost=None if (cost := fleet.total_cost(now)) is None else round(cost, 4),
         unpriced=len(fleet.unpriced),

@@ -160,3 +160,25 @@ def test_only_the_controllers_of_connections_to_services_are_left_out() -> None:
         "endpointslice",
         "endpointslicemirroring",
     }
+
+
+def test_nodes_are_in_use_while_they_have_pods_other_than_those_of_daemon_sets(tmp_path: Path) -> None:
+    text = """
+duration: 10m
+nodes: [{count: 6, capacity: {cpu: 4}}]
+workloads:
+- name: agent
+  manifest:
+    apiVersion: apps/v1
+    kind: DaemonSet
+    spec:
+      selector: {matchLabels: {app: agent}}
+      template: {metadata: {labels: {app: agent}}, spec: {containers: [{name: a, image: a}]}}
+- name: large
+  arrivals: {burst: 3, every: 1h}
+  lifetime: 5m
+  manifest: {spec: {containers: [{name: a, image: a, resources: {requests: {cpu: 3}}}]}}
+"""
+    result = run(tmp_path, text)
+    assert (max(result.nodes_in_use), result.nodes_in_use[-1]) == (3, 0)
+    assert dict(format_key_figures(result))["nodes in use on average"] == "1.5"

@@ -9,7 +9,15 @@ from enum import Enum
 from typing import Final
 
 from kube.api.helpers.nodes import ZONE_LABEL, is_node_ready
-from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, PENDING, POD_SCHEDULED, SUCCEEDED, is_pod_ready
+from kube.api.helpers.pods import (
+    DISRUPTION_TARGET,
+    FAILED,
+    PENDING,
+    POD_SCHEDULED,
+    SUCCEEDED,
+    is_mirror_pod,
+    is_pod_ready,
+)
 from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
 from kube.api.types.core_v1 import Node, Pod, PodCondition
 from kube.apimachinery.meta.accessor import controller_of, find_condition
@@ -90,6 +98,8 @@ class NodeRecord:
         """Whether the node is ready and not cordoned."""
         self.allocatable: Amounts = {}
         self.requested: Amounts = {}
+        self.movable_pods = 0
+        """The pods that keep the node in use. Those of DaemonSets and static pods don't."""
         self.fullness = TimeWeightedGauge(length)
         self.readiness = TimeWeightedGauge(length)
         self.presence = TimeWeightedGauge(length)
@@ -127,6 +137,7 @@ class StatsCollector:
         self.workloads: dict[str, WorkloadPodStats] = defaultdict(WorkloadPodStats)
         self.workloads.update({name: WorkloadPodStats() for name in workloads})
         self.nodes: dict[str, NodeRecord] = {}
+        self.nodes_in_use = TimeWeightedGauge(length)
         self.requested: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         self.allocatable: dict[str, TimeWeightedGauge] = defaultdict(lambda: TimeWeightedGauge(length))
         """Each resource's total allocatable amount on the nodes that are ready and not cordoned.
@@ -249,7 +260,7 @@ class StatsCollector:
 
     def _update_node_requests(self, now: float, old: Pod | None, new: Pod | None) -> None:
         before, after = _node_name_unless_finished(old), _node_name_unless_finished(new)
-        if before == after and (old is None or new is None or old.spec is new.spec or old.spec == new.spec):
+        if before == after and (old is None or new is None or _is_same_load(old, new)):
             return
         for name, pod, sign in ((before, old, -1), (after, new, 1)):
             if name and pod is not None:
@@ -260,6 +271,11 @@ class StatsCollector:
                 node.update(now)
                 if node.is_open:
                     _add_resource_amounts(now, self.requested, wanted)
+                owner = controller_of(pod.metadata)
+                if not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet"):
+                    was_in_use = node.movable_pods > 0
+                    node.movable_pods += sign
+                    self.nodes_in_use.add(now, (node.movable_pods > 0) - was_in_use)
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         """Handles the creation, update or deletion of a node."""
@@ -314,6 +330,12 @@ def _is_deleted_by_pod_gc(pod: Pod) -> bool:
 
 def _restart_count(pod: Pod) -> int:
     return sum([each.restart_count for each in pod.status.container_statuses])
+
+
+def _is_same_load(old: Pod, new: Pod) -> bool:
+    return (
+        old.spec is new.spec or old.spec == new.spec
+    ) and old.metadata.owner_references == new.metadata.owner_references
 
 
 def _node_name_unless_finished(pod: Pod | None) -> str:

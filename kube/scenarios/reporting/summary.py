@@ -98,10 +98,15 @@ def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterat
     )
     for name in filter(None, resources):
         yield KeyFigure(f"{name} requested on average", mean(result.requested.get(name, ())), format_percent)
+    yield KeyFigure("nodes in use on average", mean(result.nodes_in_use), _format_tenths)
     yield KeyFigure("node-hours", result.node_hours, format_money)
     yield KeyFigure("cost per hour at the start", result.initial_cost_per_hour, format_money)
     yield KeyFigure("cost per hour at the end", result.final_cost_per_hour, format_money)
     yield KeyFigure("cost", result.cost, format_money)
+
+
+def _format_tenths(value: float) -> str:
+    return f"{value:,.1f}".removesuffix(".0")
 
 
 def format_key_figures(result: Result) -> Iterator[tuple[str, str]]:
