@@ -26,9 +26,9 @@ from kube.cluster.manifest_changes import (
     warn_of_removed_objects,
 )
 from kube.cluster.start import StartupTaskRunner
-from kube.sdk import manifests
+from kube.sdk import manifest_reader, manifests
 from kube.sdk.client import Client
-from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem, read_objects
+from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store
 
@@ -67,7 +67,7 @@ class ManifestRecord(NamedTuple):
 
 
 def read_manifests(source: Any) -> list[ManifestItem]:
-    return merge_definitions(read_objects(source))
+    return merge_definitions(manifest_reader.read_manifests(source))
 
 
 class ManifestUpdate:

@@ -9,7 +9,7 @@ import inspect
 import os
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from glob import glob
 from pathlib import Path
@@ -92,21 +92,25 @@ class ManifestItem(NamedTuple):
             return decoded.object, error
 
 
-def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestItem]:
+def read_objects(
+    source: Any, name: str = "the manifest", warn: Callable[[str], None] | None = None
+) -> Iterator[ManifestItem]:
     """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
     (400), OSError or TypeError.
+
+    A repeated YAML key is an error. If ``warn`` is given, it is a warning, and the last value wins as with kubectl.
     """
     if isinstance(source, os.PathLike) or (
         isinstance(source, str) and not _MANIFEST_TEXT_PATTERN.search(source)
     ):
         for file in _list_manifest_files(expand_path(source)):
-            yield from _parse_manifest(file.read_bytes(), str(file))
+            yield from _parse_manifest(file.read_bytes(), str(file), warn)
     elif isinstance(source, str | bytes):
-        yield from _parse_manifest(source, name)
+        yield from _parse_manifest(source, name, warn)
     elif isinstance(source, bytearray | memoryview):
-        yield from _parse_manifest(bytes(source), name)
+        yield from _parse_manifest(bytes(source), name, warn)
     elif callable(getattr(source, "read", None)):  # NamedTemporaryFile is not an IOBase
-        yield from _read_file(source, str(getattr(source, "name", name)))
+        yield from _read_file(source, str(getattr(source, "name", name)), warn)
     elif isinstance(source, ManifestItem):
         yield source
     elif isinstance(source, Mapping):
@@ -125,10 +129,10 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
         warn_of_str_in_secret_data(source)
         yield from _flatten_lists(convert.to_apply_configuration(source), None)
     else:
-        yield from _read_iterable(source, name)
+        yield from _read_iterable(source, name, warn)
 
 
-def _read_iterable(source: Any, name: str) -> Iterator[ManifestItem]:
+def _read_iterable(source: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:
     models.reject_foreign_object(source)  # a pydantic model is iterable
     if not isinstance(source, Iterable):
         raise TypeError(
@@ -138,7 +142,7 @@ def _read_iterable(source: Any, name: str) -> Iterator[ManifestItem]:
     sources = list(source)
     classes = [each for each in sources if is_user_class(each)]
     for each in sources:
-        yield from _build_crds(classes, only=each) if is_user_class(each) else read_objects(each, name)
+        yield from _build_crds(classes, only=each) if is_user_class(each) else read_objects(each, name, warn)
 
 
 def _build_crds(classes: list[type], only: type | None = None) -> Iterator[ManifestItem]:
@@ -150,13 +154,13 @@ def _build_crds(classes: list[type], only: type | None = None) -> Iterator[Manif
             yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)))
 
 
-def _read_file(file: Any, name: str) -> Iterator[ManifestItem]:
+def _read_file(file: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:
     if inspect.iscoroutinefunction(file.read):
         raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
     text = file.read()
     if not text and getattr(file, "seekable", bool)() and file.tell():
         raise bad_request(f"the file {name} is at EOF, so it has no objects: call its seek(0) first")
-    return _parse_manifest(text, name)
+    return _parse_manifest(text, name, warn)
 
 
 def _list_manifest_files(path: Path) -> list[Path]:
@@ -173,18 +177,6 @@ def _list_manifest_files(path: Path) -> list[Path]:
     return files
 
 
-def read_files_leniently(path: Path, warnings: list[str]) -> Iterator[ManifestItem]:
-    for file in _list_manifest_files(path):
-        yield from parse_leniently(file.read_bytes(), str(file), warnings)
-
-
-def parse_leniently(data: bytes, name: str, warnings: list[str]) -> Iterator[ManifestItem]:
-    """Like ``read_objects``, but the last of two equal YAML keys wins, as with kubectl."""
-    repeated: list[str] = []
-    yield from _parse_manifest(data, name, repeated)
-    warnings += (f"{name}: {each}, so its last value is used" for each in repeated)
-
-
 def _is_other_data(data: str | bytes) -> bool:
     """Recognizes a large file that is no manifest, because parsing it as YAML would take minutes."""
     try:
@@ -197,12 +189,12 @@ def _is_other_data(data: str | bytes) -> bool:
 
 
 def _parse_manifest(
-    text: str | bytes, name: str, repeated: list[str] | None = None
+    text: str | bytes, name: str, warn: Callable[[str], None] | None
 ) -> Iterator[ManifestItem]:
     if len(text) > _LARGE_FILE_BYTES and _is_other_data(text):
         raise bad_request(f"{name} is not a Kubernetes manifest: move it, or name only the manifests")
     try:
-        yield from _parse_documents(text, name, repeated)
+        yield from _parse_documents(text, name, warn)
     except ApiError:
         if not name.endswith(".py"):
             raise
@@ -212,10 +204,13 @@ def _parse_manifest(
         ) from None
 
 
-def _parse_documents(text: str | bytes, name: str, repeated: list[str] | None) -> Iterator[ManifestItem]:
+def _parse_documents(
+    text: str | bytes, name: str, warn: Callable[[str], None] | None
+) -> Iterator[ManifestItem]:
     is_empty = True
+    repeated: list[str] = []
     try:
-        for document in parse_manifest_documents(text, repeated):
+        for document in parse_manifest_documents(text, repeated if warn else None):
             is_empty = False
             place = SourceLocation(name, document)
             with _add_location_to_errors(place):
@@ -225,6 +220,9 @@ def _parse_documents(text: str | bytes, name: str, repeated: list[str] | None) -
             yield from _flatten_lists(decoded.object, place)
     except DocumentError as error:
         raise bad_request(f"error parsing {name}: {error}") from None
+    if warn:
+        for each in repeated:
+            warn(f"{name}: {each}, so its last value is used")
     if is_empty:
         warn_of_empty_manifest(name)
 

@@ -16,31 +16,23 @@ from kube.base.clock import SystemClock
 from kube.cluster.cluster import Cluster
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
-from kube.sdk import sources
+from kube.sdk import manifest_reader, sources
 from kube.sdk.client import Client
-from kube.sdk.rendering import find_render_command, render
+from kube.sdk.lenient_apply import LenientApplyClient
 from kube.shake.core import installation
 from kube.shake.core.installation import Json, OperatorDeployment
 from kube.shake.settings import ShakeSettings, ShakeSetupError
 
 
 def read_manifests(source: Any) -> list[sources.ManifestItem]:
-    """Reads any source that ``Client.apply`` accepts, a kustomize directory or a Helm chart. Raises
-    ShakeSetupError on failure.
-    """
-    if isinstance(source, list | tuple) and not isinstance(source, sources.ManifestItem):
-        # The versions of a kind share a CRD, so classes are read together.
-        crds = sources.read_objects([each for each in source if isinstance(each, type)])
-        return [
-            *crds,
-            *(item for each in source if not isinstance(each, type) for item in read_manifests(each)),
-        ]
+    """Returns objects that the caller may modify. Raises ShakeSetupError."""
     try:
-        if command := find_render_command(source, "shake", "--no-hooks", "--api-versions=cert-manager.io/v1"):
-            return list(sources.read_objects(*render(command)))
-        return [each._replace(tree=deepcopy(dict(each.tree))) for each in sources.read_objects(source)]
+        items = manifest_reader.read_manifests(
+            source, release="shake", helm_options=("--no-hooks", "--api-versions=cert-manager.io/v1")
+        )
     except (ApiError, OSError) as error:
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
+    return [each._replace(tree=deepcopy(dict(each.tree))) for each in items]
 
 
 def to_dicts(items: Sequence[sources.ManifestItem]) -> list[Json]:
@@ -82,7 +74,7 @@ async def apply_setup_manifests(
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:
-                await cluster.client.apply(cast("Any", stage))
+                await LenientApplyClient(cluster.client, is_first_apply=True).apply(cast("Any", stage))
                 await cluster.settled(settings.quiet, timeout=settings.timeout)
             if deployed:
                 await cluster.client.wait_for(

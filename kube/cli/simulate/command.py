@@ -52,7 +52,7 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--fit",
     metavar="WORKLOAD|FILE",
-    help="Ask: how many more replicas fit, and what runs out first? A file has the manifest of a workload that is not deployed yet.",
+    help="Ask: how many more replicas fit, and what runs out first? A file, directory, URL, kustomization or Helm chart has workloads that are not deployed yet.",
 )
 @click.option("--fewest-nodes", is_flag=True, help="Ask: how few of the nodes hold all pods?")
 @click.option(

@@ -3,6 +3,7 @@
 import re
 import sys
 from collections.abc import Collection
+from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
@@ -37,6 +38,7 @@ from kube.scenarios.questions.headroom import compute_headroom
 from kube.scenarios.questions.simulator import Simulator, refuse_to_overwrite_user_file
 from kube.scenarios.questions.survival import check_workloads_survive_outages
 from kube.scenarios.reporting.unchecked import describe_assumptions, describe_unchecked
+from kube.sdk.manifest_reader import is_url
 from kube.snapshots.snapshot import Snapshot
 
 _START_OF_DUMP: Final = b'{"apiVersion":"v1","kind":"List"'
@@ -112,8 +114,12 @@ class SimulationQuestionRunner:
         if question.fit is None:
             return find_fewest_nodes(simulator)
         path = Path(question.fit).expanduser()
-        is_file = path.is_file() or path.suffix in (".json", ".yaml", ".yml")
+        is_file = not is_url(question.fit) and (path.is_file() or path.suffix in (".json", ".yaml", ".yml"))
         try:
+            if path.is_dir() and not is_file:  # deploy/web may name a workload too, which then wins
+                with suppress(LookupError):
+                    return compute_headroom(simulator, question.fit)
+                is_file = True
             return compute_headroom(simulator, path if is_file else question.fit)
         except LookupError as error:
             raise CommandError(f"--fit: {error}") from None

@@ -35,10 +35,9 @@ class ForegroundCluster(Cluster):
         self._kubectl = kubectl
 
     def _create_manifest_client(self) -> "Client":
-        from kube.cli.up.apply import LenientApplyClient  # noqa: PLC0415  # lazy import: only --filename needs it
+        from kube.sdk.lenient_apply import LenientApplyClient  # noqa: PLC0415  # lazy import: only --filename needs it
 
-        client = self.client
-        return LenientApplyClient(client.transport, resources=lambda: client.resources)
+        return LenientApplyClient(self.client)
 
     async def stop(self) -> None:
         async with TaskOwner("progress of the shutdown") as tasks:

@@ -14,7 +14,7 @@ from kube.client import manifest
 from kube.scenarios.inputs.definition import Manifest
 from kube.scenarios.inputs.manifests import find_invalid_annotation
 from kube.scenarios.inputs.origin import register_crd_resources
-from kube.sdk import sources
+from kube.sdk import manifest_reader, sources
 
 FieldErrorFactory = Callable[[config_files.Path, str], ConfigFileError]
 ObjectPairs = tuple[tuple[Mapping[str, Any], Any], ...]
@@ -57,10 +57,14 @@ def read_manifests(
 
 
 def iter_manifest_items(
-    given: Manifest, place: config_files.Path, folder: Path, mistake: FieldErrorFactory
+    given: Manifest | bytes,
+    place: config_files.Path,
+    folder: Path,
+    mistake: FieldErrorFactory,
+    **options: Any,
 ) -> Iterator[tuple[config_files.Path, sources.ManifestItem]]:
-    """Yields each object of the manifest with its field path in the scenario."""
-    if isinstance(given, str):
+    """Yields each object of the manifest with its field path in the scenario. ``options`` are the reader's."""
+    if isinstance(given, str) and not manifest_reader.is_url(given):
         written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
     elif isinstance(given, list):
         written = [((*place, index), tree) for index, tree in enumerate(given)]
@@ -75,11 +79,11 @@ def iter_manifest_items(
                 if isinstance(source, Path) and source.is_file():
                     # An empty file is an error here, which is raised below with its location.
                     warnings.filterwarnings("ignore", ".* contains no objects")
-                found = list(
-                    sources.read_objects({"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source)
+                found = manifest_reader.read_manifests(
+                    {"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source, **options
                 )
         except OSError as error:
-            raise mistake(inner, f"cannot read {source}: {error.strerror}") from None
+            raise mistake(inner, manifest_reader.describe_read_error(error)) from None
         except ApiError as error:
             raise mistake(inner, error.message) from None
         if not found and isinstance(source, Path):

@@ -56,6 +56,7 @@ from kube.scenarios.trial import Trial
 from kube.scenarios.virtual_cluster import ScenarioCluster
 from kube.scheduler.config.load import load_scheduler_config
 from kube.scheduler.schedule_one import RejectionResult
+from kube.sdk.manifest_reader import is_url
 from kube.snapshots.stand_ins import build_pod_dependency_stubs
 from kube.why.replay import SchedulerReplay
 from kube.why.workloads import explain_workload
@@ -137,7 +138,7 @@ def _format_summary(
         return f"The {len(found):,} workloads of {target} fit together."
     ((name, only),) = found.items()
     more = max(0, only.total - search.before)
-    noun = "replica" if isinstance(target, Path) else "more replica"
+    noun = "replica" if _is_manifest(target) else "more replica"
     fit = f"{pluralize(more, noun)} of {name} {'fits' if more == 1 else 'fit'}"
     if not (only.limit or more):
         return f"It is not known how many {noun}s of {name} fit."
@@ -146,6 +147,10 @@ def _format_summary(
     if short and search.wanted[name] - search.before > 1:
         return f"{fit}, but {target} asks for {search.wanted[name]:,}."
     return f"{fit}."
+
+
+def _is_manifest(target: str | Path) -> bool:
+    return isinstance(target, Path) or is_url(target)
 
 
 def _record_evidence(trial: Trial, names: Collection[str]) -> Ledger:
@@ -178,9 +183,9 @@ class _Search:
         self.before = 0
         self.notes: list[str] = []
         self._simulator = simulator
-        self._is_new = isinstance(target, Path)
+        self._is_new = _is_manifest(target)
         self.prerequisites: list[Any] = []
-        if isinstance(target, Path):
+        if self._is_new:
             workloads, self.prerequisites, self.notes = read_new_workloads(target, simulator.origin)
         else:
             stored = simulator.origin.stored.values()
@@ -189,7 +194,7 @@ class _Search:
             ]
             workloads = [
                 find_object_by_reference(
-                    target, scalable, build_builtin_resource_table(), "scalable workload"
+                    str(target), scalable, build_builtin_resource_table(), "scalable workload"
                 )
             ]
             self.before = workloads[0].spec.replicas

@@ -20,7 +20,7 @@ from kube.scenarios.inputs.origin import SourceCluster, register_crd_resources
 from kube.scenarios.names import object_reference
 
 
-def read_new_workloads(path: Path, origin: SourceCluster) -> tuple[list[Any], list[Any], list[str]]:
+def read_new_workloads(path: Path | str, origin: SourceCluster) -> tuple[list[Any], list[Any], list[str]]:
     """Returns the file's workloads, the objects to create before them, and notes for the user. Raises
     ConfigFileError.
     """

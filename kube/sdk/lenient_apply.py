@@ -13,9 +13,14 @@ class LenientApplyClient(Client):
     object is created or replaced instead, and so are its later versions: an apply would not remove its old fields.
     """
 
+    def __init__(self, client: Client, *, is_first_apply: bool = False) -> None:
+        """With ``is_first_apply``, no object was replaced earlier, which saves a request for each."""
+        super().__init__(client.transport, resources=lambda: client.resources, clock=client.clock)
+        self._is_first_apply = is_first_apply
+
     async def _patch_target(self, kind: Any, patch: Any, **options: Any) -> Any:
         where = {"namespace": options["namespace"]}
-        live: Any = await self.get(patch, missing_ok=True, **where)
+        live: Any = None if self._is_first_apply else await self.get(patch, missing_ok=True, **where)
         if live is None or all(each.manager != _FALLBACK_MANAGER for each in live.metadata.managed_fields):
             try:
                 return await super()._patch_target(kind, patch, **options)
@@ -23,5 +28,5 @@ class LenientApplyClient(Client):
                 # A patch that can't be merged has neither a reason nor a source.
                 if error.code != 500 or error.reason or get_error_source(error):
                     raise
-        write = self.create if live is None else self.update
+        write = self.update if await self.get(patch, missing_ok=True, **where) else self.create
         return await write(patch, dry_run=options["dry_run"], field_manager=_FALLBACK_MANAGER, **where)
