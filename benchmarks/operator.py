@@ -86,7 +86,7 @@ def parse_threshold(text: str) -> Threshold:
             case "ms":
                 value = 1e3 * decode_custom_value(SecondsWithUnit, limit)
             case _:
-                value = 0.0 if limit == "0" else amount(limit.removesuffix("MB"))
+                value = 0.0 if limit == "0" else amount(re.sub(r"Mi?B$", "", limit))
     except ValueError as error:
         raise ArgumentTypeError(str(error)) from None
     return Threshold(row, value, is_minimum=sign == ">")

@@ -184,7 +184,7 @@ class Trial:
             Row("p99 until finished", "s", [percentile(delays, 99)]),
             Row("p99 of GET", "s", [percentile(self._latencies["GET"], 99)]),
             Row("p99 of /readyz", "s", [percentile(self._latencies["/readyz"], 99)]),
-            Row("growth in the second half", "MB", [max(self._memory) - max(self._memory[: half + 1])]),
+            Row("growth in the second half", "MiB", [max(self._memory) - max(self._memory[: half + 1])]),
         ]
 
 

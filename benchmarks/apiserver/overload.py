@@ -127,7 +127,7 @@ def overload(report: Report, load: str, target: Target, admin: Endpoint, options
         generator.add(heartbeats, heartbeats.receive)
         memory = [megabytes(pid)]
         for tenth in range(10):
-            report.progress(f"{load}: {10 * tenth} %, {memory[-1]:.0f} MB")
+            report.progress(f"{load}: {10 * tenth} %, {memory[-1]:.0f} MiB")
             flood.send(requests, options.times * capacity, options.seconds / 10)
             memory.append(megabytes(pid))
         end = time.perf_counter()
@@ -143,16 +143,16 @@ def overload(report: Report, load: str, target: Target, admin: Endpoint, options
         ("sent", flood.statuses.total() / possible, "times the capacity", "more"),
         ("served", flood.statuses[200] / possible, "times the capacity", "more"),
         ("answered with 429", 100 * flood.statuses[429] / flood.statuses.total(), "%", "less"),
-        ("memory before", memory[0], "MB", "less"),
-        ("most memory in the first half", max(memory[:6]), "MB", "less"),
-        ("most memory in the second half", max(memory[6:]), "MB", "less"),
+        ("memory before", memory[0], "MiB", "less"),
+        ("most memory in the first half", max(memory[:6]), "MiB", "less"),
+        ("most memory in the second half", max(memory[6:]), "MiB", "less"),
         ("longest time without a node's heartbeat", gap, "s", "less"),
         ("backlog", backlog, "s", "less"),
         ("a request a second later", afterwards.milliseconds(50), "ms", "less"),
     ):
-        chart = "Memory" if unit == "MB" else what.capitalize()
+        chart = "Memory" if unit == "MiB" else what.capitalize()
         report.row(f"{load}: {what}", unit, better=better, chart=chart).samples.append(value)
-    report.timeline(f"Memory, {load}", "MB", options.seconds / 10, {"resident set": memory[1:]})
+    report.timeline(f"Memory, {load}", "MiB", options.seconds / 10, {"resident set": memory[1:]})
 
 
 @contextmanager

@@ -61,6 +61,6 @@ def run(report: Report, options: Namespace) -> None:
     for _ in report.runs(options.runs):
         without, beside = (measure_peak(options, stalled) for stalled in (0, options.watchers))
         name = f"{options.watchers:,} stalled watchers"
-        report.row("peak memory without them", "MB", chart="Memory").samples.append(without)
-        report.row(f"peak memory with {name}", "MB", chart="Memory").samples.append(beside)
-        report.row(f"added by {name}", "MB", chart="Memory").samples.append(beside - without)
+        report.row("peak memory without them", "MiB", chart="Memory").samples.append(without)
+        report.row(f"peak memory with {name}", "MiB", chart="Memory").samples.append(beside)
+        report.row(f"added by {name}", "MiB", chart="Memory").samples.append(beside - without)

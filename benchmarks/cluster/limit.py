@@ -161,11 +161,11 @@ def follow(report: Report, name: str, load: Load, pid: int) -> None:
         series["kube up"].append(100 * (used - before) / (time.perf_counter() - began))
         report.progress(
             f"{name}: {started:,} run, p99 of their start {series['pod start'][-1]:.2f} s, "
-            f"{series['resident set'][-1]:,.0f} MB, {series['kube up'][-1]:.0f} % of a core"
+            f"{series['resident set'][-1]:,.0f} MiB, {series['kube up'][-1]:.0f} % of a core"
         )
     for title, unit, keys in (
         ("p99", "seconds", ("create", "pod start")),
-        ("Memory", "MB", ("resident set",)),
+        ("Memory", "MiB", ("resident set",)),
         ("Processor time", "% of a core", ("kube up",)),
     ):
         report.timeline(f"{title}, {name}", unit, PERIOD, {key: series[key] for key in keys})
@@ -207,8 +207,8 @@ def measure(
             "so some pods started earlier than the table says."
         )
     rows = [
-        Row("memory without pods", "MB", [empty], chart="Memory"),
-        Row("peak of memory", "MB", [peak], chart="Memory"),
+        Row("memory without pods", "MiB", [empty], chart="Memory"),
+        Row("peak of memory", "MiB", [peak], chart="Memory"),
         Row("p99 of creates", "s", [percentile(load.creates, 99)], chart="Latency"),
         Row("p99 of GETs", "s", [percentile(load.gets, 99)], chart="Latency"),
         Row("p99 of /readyz", "s", [percentile(load.health_checks, 99)], chart="Latency"),
@@ -216,7 +216,7 @@ def measure(
         Row("NotReady at some time", "nodes", [changed], chart="Nodes that were NotReady"),
         Row("pods started", "1/s", [sample.rate], better="more"),
         Row("processor time for each pod", "ms", [used / pods * 1e3], chart="Processor time for each pod"),
-        Row("memory for each pod", "KB", [(peak - empty) * 1024 / pods], chart="Memory for each pod"),
+        Row("memory for each pod", "KiB", [(peak - empty) * 1024 / pods], chart="Memory for each pod"),
     ]
     return rows, sample
 

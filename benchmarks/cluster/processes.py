@@ -41,7 +41,7 @@ def add_options(parser: Parser) -> None:
 def run(report: Report, options: Namespace) -> None:
     asyncio.run(compare_throughput(report, options))
     seconds = report.row("start of kube program minus uvicorn's", "s")
-    memory = report.row("memory of kube program minus uvicorn's", "MB")
+    memory = report.row("memory of kube program minus uvicorn's", "MiB")
     for _ in report.runs(options.runs):
         ours, plain = measure_start("kube", "program"), measure_start("uvicorn")
         seconds.samples.append(ours[0] - plain[0])

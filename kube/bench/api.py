@@ -57,6 +57,7 @@ def run_benchmark(
     namespace: str | None = None,
     allow: str | Sequence[str] = (),
     yes: bool = False,
+    expect_broken_pods: bool = False,
     results: str | os.PathLike[str] | None = None,
 ) -> BenchmarkResult:
     """Measures a manifest or a workload file. The arguments are those of ``kube bench run``.
@@ -84,6 +85,8 @@ def run_benchmark(
         flags = [f"--{name}={value}" for name, value in options.items() if value is not None]
         if yes:
             flags.append("--yes")
+        if expect_broken_pods:
+            flags.append("--expect-broken-pods")
         result = json.loads(_run_command([*flags, "--", str(Path(file).expanduser())]))
     if result["invalid"]:
         raise BenchmarkError(f"the run is invalid: {'; '.join(result['invalid'])}")

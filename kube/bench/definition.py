@@ -198,3 +198,4 @@ class WorkloadFile(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fiel
     workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)]
     steps: tuple[Step, ...] = ()
     expect: tuple[Expectation, ...] = ()
+    expect_broken_pods: bool = field(name="expectBrokenPods", default=False)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base.process.pids import descendants
@@ -34,7 +35,8 @@ from kube.bench.running.request_counts import RequestCounter
 from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig, load
 from kube.sdk.client import Client
-from kube.sdk.sources import read_objects
+from kube.sdk.lenient_apply import LenientApplyClient
+from kube.sdk.manifest_reader import read_manifests
 
 USER = "bench:operator"
 _MEMORY = "operator: peak memory"
@@ -45,7 +47,7 @@ _TITLES = {"throughput": "objects ready"} | {
 """The names that this command has for rows of `kube bench run`."""
 UNITS = dict.fromkeys([*_TITLES.values(), _PROCESSOR_TIME], "ms") | {
     "objects ready": "1/s",
-    _MEMORY: "MB",
+    _MEMORY: "MiB",
     "requests: all": "per object",
     "requests: failed": "per object",
 }
@@ -101,7 +103,8 @@ def run_operator(report: Report, options: OperatorOptions) -> None:
 
 
 def _build_plan(options: OperatorOptions) -> Plan:
-    objects = [item.tree for item in read_objects(options.object)]
+    # The plan reads the file again, and reports its warnings.
+    objects = [item.tree for item in read_manifests(options.object, warn=lambda _: None)]
     if len(objects) != 1:
         raise BenchmarkError(f"{options.object} has {len(objects)} objects: put all but one into --setup")
     # An operator may watch only the sample's namespace, and need the setup there.
@@ -123,12 +126,8 @@ def _build_plan(options: OperatorOptions) -> Plan:
 
 def _find_manifests(path: Path, report: Report) -> Path:
     """Kubebuilder's config/crd is a kustomization, whose CRDs are in the subdirectory `bases`."""
-    if not (path / "kustomization.yaml").exists():
+    if not (path / "kustomization.yaml").exists() or not (path / "bases").is_dir():
         return path
-    if not (path / "bases").is_dir():
-        raise BenchmarkError(
-            f"{path} is a kustomization: give --setup a file with the output of kubectl kustomize"
-        )
     report.note(f"Of the kustomization {path}, only the folder bases was applied.")
     return path / "bases"
 
@@ -137,7 +136,8 @@ def _prepare(cluster: Programs, plan: Plan, setup: list[Path], options: Operator
     async def apply_setup() -> None:
         async with Client.from_kubeconfig(cluster.folder / "written") as client:
             for path in setup:
-                await client.apply(path)
+                items: list[Any] = read_manifests(path)
+                await LenientApplyClient(client).apply(items)
 
     wait_for_nodes(cluster)
     permit_user(cluster)
@@ -188,7 +188,7 @@ def _measure(
         used = measure_processor_time(pid)
         with suppress(OSError):  # one has just ended
             report.orphan_seconds += processor_seconds(descendants(pid))
-        report.row(_MEMORY, "MB").samples.append(measure_peak_memory(pid))
+        report.row(_MEMORY, "MiB").samples.append(measure_peak_memory(pid))
         report.row(_PROCESSOR_TIME, "ms").samples.append(1e3 * (used - operator_before) / options.count)
     _add_requests(report, requests.counts, options.count)
     if not is_quiet:

@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from math import ceil
+from statistics import median
 
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
@@ -12,6 +13,7 @@ from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import (
     GENERATOR_CHART,
     PERCENTILES,
+    POD_HEALTH,
     RANKS,
     SERVER_CHART,
     Check,
@@ -27,6 +29,11 @@ COPY_GONE = "copy gone"
 WATCH_LAG = "watch lag"
 WRITE_PAUSE = "write pause"
 WITHOUT_QUORUM = "time without quorum"
+HEALTH_ROWS = {
+    f"{POD_HEALTH}: restarts": "restarts",
+    f"{POD_HEALTH}: lost readiness": "times",
+    f"{POD_HEALTH}: time watched": "s",
+}
 COLUMNS = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
 ALL_COLUMNS = {"p50": 50, "p90": 90} | COLUMNS
 _VERBS = {"churn": ("delete", "create"), "scale": ("patch",)}
@@ -57,6 +64,31 @@ class Measurement:
     failed_requests: int = 0
     guarantees: dict[str, Check] = field(default_factory=dict)
     is_incomplete: bool = False
+
+
+@dataclass
+class PodHealth:
+    """What happened to the pods of one run, until each was deleted or the run ended."""
+
+    restarts: int = 0
+    lost_readiness: int = 0
+    watched: "array[float]" = field(default_factory=lambda: array("d"))
+    """For each pod, the seconds for which it was followed after it first became ready."""
+    broken: list[str] = field(default_factory=list)
+    """The name and the state of each pod that was not ready at its end."""
+
+    def describe(self) -> str:
+        return (
+            f"restarts: {self.restarts:,}, lost readiness: {self.lost_readiness:,}, in {figure(min(self.watched))} to "
+            f"{figure(max(self.watched))} s for which each pod was watched after it became ready"
+        )
+
+
+def add_health_rows(report: Report, health: PodHealth) -> None:
+    """They are details, so that a comparison with the result of an earlier release does not miss them."""
+    values = health.restarts, health.lost_readiness, median(health.watched)
+    for (name, unit), value in zip(HEALTH_ROWS.items(), values, strict=True):
+        report.row(name, unit, is_detail=True).samples.append(value)
 
 
 def _list_times(step: Step, *, is_watched: bool = True, may_start_pods: bool = True) -> list[str]:
@@ -119,12 +151,16 @@ def add_rows(
     if sample.server is not None:
         add("server CPU", "s", sample.server, chart=SERVER_CHART)
     add("generator CPU", "s", sample.generator * sample.seconds, chart=GENERATOR_CHART, is_detail=True)
+    add_guarantees(report, step, measurement)
+    for note in measurement.notes:
+        report.note(f"{step.name}: {note}")
+
+
+def add_guarantees(report: Report, step: Step, measurement: Measurement) -> None:
     for name, check in measurement.guarantees.items():
         report.result.add_guarantee(
             f"{step.name}: {name}", Check(check.outcome, f"{step.name}: {check.text}")
         )
-    for note in measurement.notes:
-        report.note(f"{step.name}: {note}")
 
 
 def _is_result(step: Step, name: str) -> bool:

@@ -91,7 +91,7 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     if result.invalid:
         return
     if HAS_PROC:
-        row = report.row("generator: peak memory", "MB", chart=GENERATOR_CHART, is_detail=True)
+        row = report.row("generator: peak memory", "MiB", chart=GENERATOR_CHART, is_detail=True)
         row.samples.append(megabytes(kind="VmHWM"))
     if any(each.watch for each in plan.workloads.values()) and not any(
         row.unit == "pods" for row in result.rows
@@ -201,16 +201,19 @@ class _InvalidStepError(BenchmarkError):
 @contextmanager
 def _explaining(report: Report, plan: Plan, kubeconfig: Path, context: str | None) -> Iterator[None]:
     """Explains a failure while the run's objects still exist."""
-    result = report.result
     try:
         yield
     except NotReadyError as error:
         raise BenchmarkError(explain(error, plan, kubeconfig, context)) from None
     except _InvalidStepError as error:
-        result.invalid.append(f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}")
-        # The figures of the runs that happened to succeed would flatter the cluster.
-        result.rows.clear()
-        result.distributions.clear()
+        _invalidate(report, f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}")
+
+
+def _invalidate(report: Report, why: str) -> None:
+    report.result.invalid.append(why)
+    # The figures of the runs that happened to succeed would flatter the cluster.
+    report.result.rows.clear()
+    report.result.distributions.clear()
 
 
 def _describe_nodes(report: Report, endpoint: Endpoint) -> bool:
@@ -325,10 +328,28 @@ def run_steps(
                 rows.add_rows(report, step, measurement, titles)
                 timelines += build_step_timelines(step.name, measurement)
         except BenchmarkError as error:
+            rows.add_guarantees(report, step, running.observer.measurement)
             raise _InvalidStepError(step.name, error) from None
         finally:
             report.result.timelines = [running.timeline.build(running.count_states()), *timelines]
+    _judge_pods(report, prepared.plan, running.observer.pods.finish(time.perf_counter()), title)
+    if report.result.invalid:
+        return
     if pids:
-        report.row("server: peak memory", "MB", chart=SERVER_CHART).samples.append(
+        report.row("server: peak memory", "MiB", chart=SERVER_CHART).samples.append(
             megabytes(pids[0], "VmHWM")
         )
+
+
+def _judge_pods(report: Report, plan: Plan, health: rows.PodHealth, title: str) -> None:
+    if not health.watched:
+        return
+    if health.broken and not plan.expects_broken_pods:
+        _invalidate(
+            report,
+            f"{len(health.broken):,} of {len(health.watched):,} pods were broken at the end, such as {health.broken[0]}; "
+            f"{health.describe()}. If that is intended, give --expect-broken-pods",
+        )
+    elif health.restarts or health.lost_readiness:  # the median of the runs could hide them
+        report.note(f"Some pods did not stay ready in {title}; {health.describe()}.")
+    rows.add_health_rows(report, health)

@@ -143,7 +143,9 @@ def test_each_row_has_its_true_value(fake, action, arrival):
     plan = plan_of(
         deployment(), {"name": "it", action: "a", **fields, **FIELDS.get(action, {})}, count=COPIES
     )
-    assert read_rows(run(plan)) == pytest.approx(expected)
+    measured = read_rows(run(plan))
+    del measured["pods: time watched"]  # test_broken_pods.py has its formula
+    assert measured == pytest.approx(expected | {"pods: restarts": 0, "pods: lost readiness": 0})
     assert (
         rows.list_possible_rows(plan.steps[1], is_watched=True, may_start_pods=True).keys() <= expected.keys()
     )

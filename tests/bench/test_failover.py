@@ -1,17 +1,21 @@
 """Steps that stop members of the store, and the guarantees that they check."""
 
 from array import array
+from pathlib import Path
 
 import pytest
 
+from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.bench import BenchmarkError
 from kube.bench.reporting import page
 from kube.bench.running.failover import check_delivery
+from kube.cli.bench import compare
 from kube.cli.bench import run as run_command
-from tests.bench.manifests import obj, plan_of, save_steps
+from tests.bench.manifests import deployment, obj, plan_of, pod, save_steps, service
 from tests.bench.running.test_steps import SECRET
 from tests.bench.test_calibration import play_store
 from tests.bench.test_run import process, run  # noqa: F401  # a fixture
+from tests.cli.bench.test_history import exit_status
 
 STOP = {"at": "500ms", "stop": "leader"}
 
@@ -109,3 +113,80 @@ def test_an_impossible_fault_is_refused_before_a_cluster_starts(fake, faults, op
     with pytest.raises(BenchmarkError, match=message):
         run_command.measure("run", [str(save_steps(SECRET, {"delete": "a", "faults": faults})), option])
     assert fake.lines() == []
+
+
+def change_stored_secret(fake, **changes):
+    """Changes the step's first Secret behind the back of the watches."""
+    key = "secrets", "default", "web-2"
+    fake.call_later(0.9, lambda: fake.objects.update({key: apply_merge_patch(fake.objects[key], changes)}))
+
+
+NEWER = {"resourceVersion": "999"}
+BY_KUBECTL = NEWER | {"managedFields": [{"manager": "kubectl"}]}
+BY_KUBELET = NEWER | {"managedFields": [{"manager": "kubelet", "subresource": "status"}]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "outcome", "text"),
+    [
+        ({"data": {"a": "eA=="}}, "fails", "was altered (1 in all, such as .data.a of /api/"),
+        ({"data": None}, "fails", "was altered"),
+        ({"data": {"more": "eA=="}}, "fails", "was altered (1 in all, such as .data.more"),
+        ({"metadata": {"labels": {"app": "x"}}}, "fails", "such as .metadata.labels.app"),
+        ({"metadata": BY_KUBELET, "data": {"a": "eA=="}}, "fails", "was altered"),
+        ({"metadata": {"resourceVersion": "1"}}, "fails", "went back to an older version"),
+        ({"metadata": NEWER | {"uid": "other"}}, "fails", "replaced by another"),
+        ({"metadata": BY_KUBECTL, "data": {"a": "eA=="}}, "not checked", "another client has changed"),
+        ({"metadata": BY_KUBELET, "status": {"phase": "new"}}, "holds", "was kept"),
+        ({"metadata": BY_KUBECTL, "data": {"more": "eA=="}}, "holds", "was kept"),
+    ],
+)
+def test_the_stored_content_is_compared_with_the_acknowledged_one(fake, changes, outcome, text):
+    play_store(fake, has_quorum=True)
+    change_stored_secret(fake, **changes)
+    secret = obj("Secret", metadata={"labels": {"app": "a"}}, data={"a": "YQ=="})
+    result = run(plan_of(secret, {"name": "it", "create": "a", "rate": "1/s", "faults": [STOP]}, count=2))
+    assert result.guarantees["it: durability"].outcome == outcome
+    assert text in result.guarantees["it: durability"].text
+    assert result.guarantees["it: delivery"].outcome == "holds"
+
+
+def test_an_object_that_vanishes_is_named(fake):
+    play_store(fake, has_quorum=True)
+    fake.call_later(0.9, fake.objects.pop, ("secrets", "default", "web-2"))
+    assert "that was written is gone" in run_with_faults(STOP).guarantees["it: durability"].text
+
+
+@pytest.mark.parametrize("faults", [[STOP], []])
+@pytest.mark.parametrize(
+    ("fields", "request_line", "loss"),
+    [
+        ({"create": "a"}, "POST .*/secrets$", "write was never stored"),
+        ({"patch": "a", "with": {"data": {"a": "eA=="}}}, "PATCH .*/web-", "write was never stored"),
+        ({"delete": "a"}, "DELETE .*/web-", "deletion was lost"),
+    ],
+)
+def test_a_write_that_was_never_stored_is_not_blamed_on_the_watch(fake, faults, fields, request_line, loss):
+    play_store(fake, has_quorum=True)
+    fake.call_later(0.9, lambda: fake.respond(request_line, 200, times=1, metadata=NEWER))
+    result = run(plan_of(SECRET, {"name": "it", "rate": "1/s", "faults": faults, **fields}, count=2))
+    assert "but has not stored it" in result.invalid[0]
+    assert [(each.outcome, loss in each.text) for each in result.check_thresholds()] == [
+        ("fails", True)
+    ] * len(faults)
+
+
+@pytest.mark.long
+def test_what_controllers_change_after_a_write_is_no_loss():
+    faults = [{"at": 0, "stop": "follower"}]
+    steps = [
+        {"patch": "a", "with": {"spec": {"template": {"metadata": {"labels": {"version": "2"}}}}}},
+        {"scale": "a", "replicas": 2},
+        {"scale": "a", "replicas": 0},
+    ]
+    path = save_steps(
+        [deployment(), service(), pod("bare")], *(each | {"faults": faults} for each in steps), count=2
+    )
+    exit_status("run", str(path), "--runs=1")
+    guarantees = compare.read(Path("benchmarks/results/run-app.json")).guarantees
+    assert [each.outcome for name, each in guarantees.items() if name.endswith("durability")] == ["holds"] * 3

@@ -1,6 +1,7 @@
 """The tables and pages of ``kube bench run``."""
 
 import re
+from array import array
 
 import pytest
 from markdown_it import MarkdownIt
@@ -11,7 +12,8 @@ from kube.bench.definition import Step
 from kube.bench.http.load import Sample
 from kube.bench.reporting import busy, overview, page
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Check, Result, Row, Threshold, Timeline
+from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, Timeline
+from kube.bench.running.monitor import build_step_timelines
 from kube.cli.bench import compare
 
 
@@ -177,3 +179,21 @@ def test_the_scale_of_lines_depends_neither_on_their_sum_nor_on_other_units():
 
     one, two = (Timeline("Memory", "MB", 1, {name: [5, 10] for name in names}) for names in ("a", "ab"))
     assert read_axis(one) == read_axis(two, Timeline("Time", "s", 1, {"a": [1, 900]})) != []
+
+
+def test_a_period_without_copies_is_a_gap_in_the_chart_that_is_named_like_its_row():
+    measurement = rows.Measurement(due=array("d", [0, 9]), ended=array("d", [0.5, 10]))
+    measurement.times["copy ready"].extend([0.5, 1])
+    _, times = build_step_timelines("create", measurement)
+    assert (times.title, times.series["max"]) == ("create: copy ready", [500, *[None] * 8, 1000])
+    drawn = page.page("w", [Result(benchmark="b", rows=[], timelines=[times])])
+    assert [each.count("M") for each in re.findall(r'class="line l\d" d="([^"]*)"', drawn)] == [2, 2]
+    assert "max: no samples" in drawn
+
+
+def test_a_sweeps_label_stands_at_its_median_and_an_invalid_value_is_a_gap():
+    sweep = Sweep("count", ["1", "2", "3"])
+    values = [Row(f"a: throughput, count={count}", "1/s", [count, 10 * count, 90]) for count in (1, 3)]
+    drawn = page.plot(Result(benchmark="b", rows=values, steps={"a": ""}, sweep=sweep))
+    points = re.findall(r"M([\d.]+) ([\d.]+)", re.search(r'class="line" d="([^"]*)"', drawn)[1])
+    assert re.findall(r'class="label time" x="([^"]*)" y="([^"]*)"', drawn) == points

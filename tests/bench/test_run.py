@@ -189,6 +189,6 @@ def test_a_server_gets_no_requests_while_it_starts_its_nodes(fake):
 def test_without_proc_memory_is_not_measured(monkeypatch):
     for module in ("run", "servers", "processes"):
         monkeypatch.setattr(f"kube.bench.{module}.HAS_PROC", False)
-    assert "MB" not in {row.unit for row in run(plan_of(SECRET)).rows}
+    assert "MiB" not in {row.unit for row in run(plan_of(SECRET)).rows}
     with pytest.raises(BenchmarkError, match="needs Linux"):
         processes.megabytes()

@@ -59,6 +59,7 @@ NOT_RUN = {
     "needs the reader's own project": [
         *("benchmarking: helm template", "programs: helm template", "programs: shop/api:"),
         *(
+            "comparing: git show",
             "testing-webhooks: install.yaml",
             "program-rules: ENTRYPOINT",
             "commands: kube crd",

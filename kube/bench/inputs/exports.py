@@ -4,6 +4,7 @@ from collections import defaultdict
 from typing import Any
 
 from kube.bench.inputs.sources import Source, count_kinds, get_map
+from kube.sdk.manifest_reader import JOB_LABELS
 
 _OPTIONAL_MAPS = ("metadata", "labels", "matchLabels", "spec", "template", "jobTemplate")
 SUCCESSORS = {
@@ -12,12 +13,6 @@ SUCCESSORS = {
     ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
 }
 """Removed versions whose successors have the same fields. Charts fall back to them when Helm has no cluster to ask."""
-_JOB_LABELS = (
-    "controller-uid",
-    "job-name",
-    "batch.kubernetes.io/controller-uid",
-    "batch.kubernetes.io/job-name",
-)
 
 
 def without_nulls(tree: Any) -> Any:
@@ -74,7 +69,7 @@ def _remove_assigned_fields(source: Source, present: dict[tuple[str, str], Sourc
     match source.builtin_kind:
         case "Job" if not spec.get("manualSelector"):
             spec.pop("selector", None)
-            for key in _JOB_LABELS:
+            for key in JOB_LABELS:
                 get_map(source.pod, "metadata", "labels").pop(key, None)
         case "Pod" if "uid" in source.metadata:
             for key in ("nodeName", "priority", "ephemeralContainers"):

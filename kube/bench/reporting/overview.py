@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from kube.bench.reporting.results import Result, as_markdown, escape_markdown
+from kube.bench.reporting.results import POD_HEALTH, Result, as_markdown, escape_markdown
 
 MAIN_TIMES = ("request to pod ready", "copy ready", "copy gone")
 """A step's chart shows the first of these that it has."""
@@ -46,6 +46,13 @@ def list_reasons(result: Result) -> list[str]:
     ]
 
 
+def list_sections(result: Result) -> dict[str, str]:
+    """Returns the prefix and the caption of each table. A single step's table has all rows."""
+    if len(result.steps) == 1 or POD_HEALTH in result.steps:
+        return result.steps
+    return result.steps | {POD_HEALTH: "until each was deleted or the run ended"}
+
+
 def build_step_table(result: Result, step: str) -> list[list[str]]:
     """Returns the step's main rows without empty columns, or nothing if it has no figures."""
     headings, *lines = result.table()
@@ -70,7 +77,7 @@ def render_markdown(result: Result) -> str:
         f"**{judge_run(result)[1]}**\n",
         "".join(f"- {escape_markdown(line)}\n" for line in lines),
     ]
-    for step, load in result.steps.items():
+    for step, load in list_sections(result).items():
         if table := build_step_table(result, step):
             blocks += [f"## {escape_markdown(f'{step}: {load}')}\n", as_markdown(table)]
     return "\n".join(blocks)

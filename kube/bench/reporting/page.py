@@ -4,6 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from html import escape
+from itertools import zip_longest
 from math import log10
 
 from kube.bench.reporting import busy, overview, sweep_plot
@@ -13,7 +14,7 @@ from kube.scenarios.reporting.report_style import STYLE
 from kube.scenarios.result import Outage
 
 TITLES = {"1/s": "Throughput", "/s": "Throughput", "s": "Time", "ms": "Time", "us": "Time"} | dict.fromkeys(
-    ("B", "KB", "MB"), "Memory"
+    ("B", "KiB", "MiB", "MB"), "Memory"
 )
 """The default title of a chart, by unit."""
 UNITS = {"1/s": "per second", "/s": "per second", "s": "seconds", "ms": "milliseconds", "us": "microseconds"}
@@ -120,7 +121,7 @@ def _run_section(result: Result) -> Iterator[str]:
     yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{"".join(timelines)}</section>'
     if notes := [each for each in result.notes if each not in busy.warning(result.machine)]:
         yield f'<figure class="facts"><h2>Notes</h2><div>{"".join(f"<p>{escape(each)}</p>" for each in notes)}</div></figure>'
-    for step, load in result.steps.items():
+    for step, load in overview.list_sections(result).items():
         if table := overview.build_step_table(result, step):
             chart = _step_chart(result, step)
             yield f'<section class="columns charts"><figure class="{"" if chart else "wide"}"><h2>{escape(step)}</h2><p>{escape(load)}</p>{_table(table)}</figure>'
@@ -180,20 +181,21 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
 
 def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     """The timelines that are ``alike`` share their scales."""
-    values = [series for each in alike for series in each.series.values()]
-    if timeline.is_stacked:
-        values = [list(map(sum, zip(*each.series.values(), strict=True))) for each in alike]
+    columns = (column for each in alike for column in zip_longest(*each.series.values()))
+    known = [[value for value in column if value is not None] for column in columns]
+    highest = max(sum(values) if timeline.is_stacked else max(values, default=0) for values in known)
     marks = [Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()]
     marks += [Outage(begin=each.begin, end=each.end, what=each.what) for each in timeline.failures]
     scale = charts.ChartScale(
         seconds=max(each.period * len(series) for each in alike for series in each.series.values()),
         period=timeline.period,
-        top=1.05 * max(map(max, values)) or 1.0,
+        top=1.05 * highest or 1.0,
         text=figure,
         outages=tuple(marks),
     )
     if timeline.is_stacked:
-        drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
+        areas = {name: [each or 0 for each in values] for name, values in timeline.series.items()}
+        drawn = charts.draw_stacked_chart(areas, scale, "l")
     else:
         drawn = charts.draw_line_chart(timeline.series, scale)
     if timeline.failures:

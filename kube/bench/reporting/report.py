@@ -28,7 +28,9 @@ class Report:
         return self.result.rows[-1]
 
     def timeline(self, title: str, unit: str, period: float, series: dict[str, list[float]]) -> None:
-        self.result.timelines.append(Timeline(title, unit, period, series))
+        self.result.timelines.append(
+            Timeline(title, unit, period, {name: [*values] for name, values in series.items()})
+        )
 
     def note(self, text: str) -> None:
         if text not in self.result.notes:

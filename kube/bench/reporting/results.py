@@ -17,6 +17,8 @@ SERVER_CHART = "The server's processor time and memory"
 """The chart of rows that `kube bench run` can measure only in its own cluster."""
 PERCENTILES = "Percentiles"
 """The chart of rows that the report draws as distributions instead of bars."""
+POD_HEALTH = "pods"
+"""The prefix of the rows about the pods of a whole run."""
 RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)
 """The percentiles that describe a distribution."""
 
@@ -77,7 +79,8 @@ class Timeline(Struct):
     unit: str
     period: float
     """Seconds."""
-    series: dict[str, list[float]]
+    series: dict[str, list[float | None]]
+    """None stands for a period without samples."""
     is_stacked: bool = False
     marks: dict[str, float] = {}
     """The second at which each step began."""

@@ -59,8 +59,9 @@ def _draw_cell(title: str, rows: dict[int, Row], sweep: Sweep) -> Iterator[str]:
     for index, value in enumerate(sweep.values):
         yield f'<text class="time" x="{x(index)}" y="{_BOTTOM + 14}">{escape(value)}</text>'
     yield f'<text class="time" x="{(_LEFT + _RIGHT) / 2}" y="{_BOTTOM + 28}">{escape(sweep.option)}</text>'
-    points = "L".join(f"{x(index)} {y(row.median)}" for index, row in rows.items())
-    yield f'<path class="line" d="M{points}"/>'
+    # A value without a valid run is a gap.
+    points = (f"{'L' if index - 1 in rows else 'M'}{x(index)} {y(row.median)}" for index, row in rows.items())
+    yield f'<path class="line" d="{"".join(points)}"/>'
     for index, row in rows.items():
         yield from (f'<circle class="sample" cx="{x(index)}" cy="{y(each)}" r="2"/>' for each in row.samples)
-        yield f'<text class="label time" x="{x(index)}" y="{y(max(row.samples))}" dy="-7">{row.mark(figure(row.median))}</text>'
+        yield f'<text class="label time" x="{x(index)}" y="{y(row.median)}" dy="-7">{row.mark(figure(row.median))}</text>'

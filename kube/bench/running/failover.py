@@ -13,7 +13,6 @@ from kube.bench.http.load import Generator
 from kube.bench.http.streams import Call, Pool
 from kube.bench.reporting.results import Check, Failure
 from kube.bench.rows import Measurement
-from kube.bench.running.observer import Tracked
 from kube.scenarios.inputs.values import Seconds
 
 GIVE_UP_SECONDS = 5.0
@@ -108,21 +107,6 @@ class Failover:
                 "not checked", "the writes had ended when a member stopped: give the step a longer duration"
             )
         return Check("holds", "writes went on after each stop of a member")
-
-
-def check_durability(endpoint: Endpoint, objects: Iterable[Tracked], deleted: Iterable[str]) -> Check:
-    """Reads each object on its own, because a list may come from the cache that has also served the watches."""
-    lost = []
-    with endpoint.keep_alive():
-        for each in objects:
-            path = each.template.path_of(each.copy)
-            found = endpoint.call("GET", path, allowed=404)
-            if found is None or int(found["metadata"]["resourceVersion"]) < each.version:
-                lost.append(path)
-        lost += [path for path in deleted if endpoint.call("GET", path, allowed=404)]
-    if lost:
-        return Check("fails", f"{len(lost):,} objects lack an acknowledged write, such as {lost[0]}")
-    return Check("holds", "each acknowledged write was kept")
 
 
 def check_delivery(watches: Iterable[tuple["array[int]", set[int]]]) -> Check:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from kube.bench.reporting.results import Timeline, percentile
-from kube.bench.rows import Measurement
+from kube.bench.rows import COPY_GONE, COPY_READY, Measurement
 from kube.bench.running.pods import PHASES
 
 MOST_POINTS = 400
@@ -12,7 +12,10 @@ LEAST_IDLE_SHARE = 0.15
 
 
 class RunTimeline:
-    """Samples the number of pods in each phase, followed by that of ready copies. The period doubles as the run goes on."""
+    """Samples the number of pods in each phase, that of pods that are no longer ready, and that of ready copies.
+
+    The period doubles as the run goes on.
+    """
 
     def __init__(self, began: float) -> None:
         self._began = began
@@ -32,20 +35,19 @@ class RunTimeline:
 
     def build(self, counts: list[int]) -> Timeline:
         """Shows the copies if the run had no pods."""
-        *pods, copies = (
-            [float(each) for each in values] for values in zip(*self._points, counts, strict=True)
-        )
-        if not any(map(any, pods)):
+        columns: list[list[float | None]] = [list(each) for each in zip(*self._points, counts, strict=True)]
+        *pods, unready, copies = columns
+        if not any(map(any, [*pods, unready])):
             return Timeline(
                 "Copies", "copies", self._period, {"ready": copies}, is_stacked=True, marks=self._marks
             )
         order = "ready", "started", "scheduled", "unscheduled", "terminating"
-        series = {name: pods[PHASES.index(name)] for name in order}
+        series = {name: pods[PHASES.index(name)] for name in order} | {"no longer ready": unready}
         return Timeline("Pods by phase", "pods", self._period, series, is_stacked=True, marks=self._marks)
 
 
 def build_step_timelines(step: str, measurement: Measurement) -> list[Timeline]:
-    """Returns the rate and the latency of the copies that were finished in each period."""
+    """Returns the rate of the copies that were finished in each period, and how long they took."""
     count = len(measurement.ended)
     if count < 2:
         return []
@@ -57,14 +59,16 @@ def build_step_timelines(step: str, measurement: Measurement) -> list[Timeline]:
     for due, ended in zip(measurement.due, measurement.ended, strict=True):
         index = min(int((ended - measurement.began) / period), len(periods) - 1)
         periods[index].append(1e3 * (ended - due))
-    rates = {"finished": [len(each) / period for each in periods]}
-    latencies = {
-        name: [percentile(each, rank) if each else 0.0 for each in periods]
+    rates: dict[str, list[float | None]] = {"finished": [len(each) / period for each in periods]}
+    durations: dict[str, list[float | None]] = {
+        name: [percentile(each, rank) if each else None for each in periods]
         for name, rank in (("p50", 50), ("max", 100))
     }
+    names = (name for name in (COPY_READY, COPY_GONE) if measurement.times.get(name))
+    title = f"{step}: {next(names, 'time until the last response')}"
     return [
         Timeline(f"{step}: throughput", "copies per second", period, rates, step=step, failures=failures),
-        Timeline(f"{step}: latency", "milliseconds", period, latencies, step=step, failures=failures),
+        Timeline(title, "milliseconds", period, durations, step=step, failures=failures),
     ]
 
 

@@ -35,6 +35,8 @@ class Tracked:
     version_when_sent: int = 0
     awaited: int | None = None
     """The version in the response to the operation's write."""
+    acknowledged: bytes = b""
+    """The response to the last write. Only a run with faults keeps it."""
     wanted: object = None
     reported: object = None
     is_stale: bool = False
@@ -224,7 +226,14 @@ class Observer:
         found = self._prepared.target.endpoint.call(
             "GET", tracked.template.path_of(operation.copy), allowed=404
         )
-        if found is None or int(found["metadata"]["resourceVersion"]) > tracked.version:
+        version = int(found["metadata"]["resourceVersion"]) if found else 0
+        if operation.verb == "delete":
+            is_lost = found and not found["metadata"].get("deletionTimestamp")
+        else:
+            is_lost = max(version, tracked.version) < (tracked.awaited or 0)
+        if is_lost:
+            return f"the server acknowledged the {operation.verb} of {who}, but has not stored it"
+        if found is None or version > tracked.version:
             return f"the watch has not reported the last change of {who}"
         if operation.verb == "delete":
             return f"{who} still exists, with the finalizers {found['metadata'].get('finalizers', [])}"

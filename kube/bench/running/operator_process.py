@@ -57,7 +57,7 @@ def measure_processor_time(root: int) -> float:
 
 
 def measure_peak_memory(root: int) -> float:
-    """Returns the sum of the peaks of a process and its running descendants, in MB. Needs Linux."""
+    """Returns the sum of the peaks of a process and its running descendants, in MiB. Needs Linux."""
     total = 0.0
     for pid in (root, *descendants(root)):
         with suppress(OSError, ValueError):  # it has just ended, or is a zombie

@@ -10,7 +10,7 @@ from kube.api.readiness import is_ready
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.inputs.sources import COPY_LABEL, PERIODIC_LABEL
-from kube.bench.rows import POD_TIMES, REQUEST_TO_READY, Measurement
+from kube.bench.rows import POD_TIMES, REQUEST_TO_READY, Measurement, PodHealth
 from kube.bench.running.operations import Operation
 
 PHASES = ("unscheduled", "scheduled", "started", "ready", "terminating")
@@ -94,6 +94,7 @@ class Container(_Part, frozen=True):
 class PodSpec(_Part, frozen=True):
     containers: tuple[Container, ...] = ()
     node_name: str = ""
+    restart_policy: str = "Always"
 
 
 class Pod(_Part, frozen=True):
@@ -112,9 +113,26 @@ class Pod(_Part, frozen=True):
         return SCHEDULED if self.spec.node_name else UNSCHEDULED
 
     @property
+    def container_statuses(self) -> tuple[ContainerStatus, ...]:
+        return self.status.init_container_statuses + self.status.container_statuses
+
+    @property
+    def has_crashed(self) -> bool:
+        """Returns whether a container is down for a reason of its own, and not because its node was."""
+        states = (each.state.terminated or each.state.waiting for each in self.container_statuses)
+        return any(each and each.reason in ("Error", "OOMKilled", "CrashLoopBackOff") for each in states)
+
+    @property
+    def is_completing(self) -> bool:
+        """A pod that runs to completion is not Ready between the exits of its first and its last container."""
+        if self.spec.restart_policy == "Always" or self.status.phase == "Failed" or self.has_crashed:
+            return False
+        return any(each.state.terminated for each in self.status.container_statuses)
+
+    @property
     def obstacle(self) -> str:
         status = self.status
-        states = [each.state for each in status.init_container_statuses + status.container_statuses]
+        states = [each.state for each in self.container_statuses]
         for ended in (each.terminated for each in states):
             if ended and ended.exit_code:
                 return f"{ended.reason}: a container exited with code {ended.exit_code}"
@@ -140,6 +158,13 @@ class _Record:
     cause: Operation | None
     phase: int = UNSCHEDULED
     obstacle: str = ""
+    restarts: int = 0
+    ready_since: float | None = None
+    """When the pod first became ready. It is None again once the pod is no longer judged."""
+    is_unready: bool = False
+    """Whether it has lost its readiness. Its phase stays READY, so that no step waits for it."""
+    is_broken: bool = False
+    """Whether it is unready for a reason that the workload does not explain."""
 
 
 class PodTracker:
@@ -150,6 +175,12 @@ class PodTracker:
         self._operations: dict[str, Operation] = {}
         """The latest write of each copy in this step."""
         self._deleted_with_pods: set[str] = set()
+        self.health = PodHealth()
+        self.unready = 0
+        """The pods in the phase READY that have lost their readiness."""
+        self.can_lose_nodes = False
+        self.is_disrupted = False
+        """Whether a step has taken away something that the remaining pods may need."""
 
     @property
     def is_settled(self) -> bool:
@@ -184,6 +215,10 @@ class PodTracker:
         # No request waits for a pod that a CronJob or a controller starts while its copy is being deleted.
         if record.phase < READY and (record.cause or record.copy not in self._deleted_with_pods):
             self._advance(record, pod, now, measurement, is_leaving=is_leaving)
+        if is_leaving or record.copy in self._deleted_with_pods:
+            self._stop_judging(pod.metadata.key, record, now, is_final=record.copy in self._deleted_with_pods)
+        else:
+            self._judge(record, pod, now)
         if is_leaving:
             self._move(record, TERMINATING)
         if is_gone:
@@ -217,6 +252,44 @@ class PodTracker:
         record.obstacle = sys.intern(pod.status.message or pod.obstacle)
         if pod.status.phase == "Failed":
             raise BenchmarkError(f"the pod {name} failed before it became ready ({record.obstacle})")
+
+    def _judge(self, record: _Record, pod: Pod, now: float) -> None:
+        restarts = sum(each.restart_count for each in pod.container_statuses)
+        self.health.restarts += max(restarts - record.restarts, 0)
+        record.restarts = restarts
+        if record.phase != READY:
+            return
+        if record.ready_since is None:
+            record.ready_since = now
+        is_unready = pod.phase != READY and not pod.is_completing
+        if is_unready and not record.is_unready:
+            self.health.lost_readiness += 1
+            record.is_broken = not self.is_disrupted and not self.can_lose_nodes
+        if is_unready:
+            record.obstacle = sys.intern(pod.status.message or pod.obstacle)
+            record.is_broken |= pod.has_crashed and not self.is_disrupted
+        # A Job replaces its failed pod, and its copy is ready only if it completes in the end.
+        is_retried = pod.status.phase == "Failed" and any(
+            each.kind == "Job" for each in pod.metadata.owner_references
+        )
+        record.is_broken &= is_unready and not is_retried
+        self.unready += is_unready - record.is_unready
+        record.is_unready = is_unready
+
+    def _stop_judging(self, key: Key, record: _Record, now: float, *, is_final: bool) -> None:
+        """The pod's state ``is_final`` at the end of its copy or of the run, but not if another pod replaces it."""
+        if record.ready_since is None:
+            return
+        self.health.watched.append(now - record.ready_since)
+        if record.is_broken and is_final:
+            self.health.broken.append(f"{key[1]} ({record.obstacle})")
+        self.unready -= record.is_unready
+        record.ready_since = None
+
+    def finish(self, now: float) -> PodHealth:
+        for key, record in self.records.items():
+            self._stop_judging(key, record, now, is_final=True)
+        return self.health
 
     def _move(self, record: _Record, phase: int) -> None:
         self.by_phase[record.phase] -= 1

@@ -30,11 +30,14 @@ SUSPECT_LOSS = 0.1
 SPEED_DRIFT = 3.0
 """The factor by which times and rates, including CPU times, may differ between separate runs of the same code."""
 AMOUNT_DRIFT = 1.1
+BUSY_DRIFT = 1.25
+"""On a busy machine, as in CI, two files that alternate get a verdict only if they differ by more than this factor."""
 METHOD = (
     "A row is better or worse if it changed by 3 percent or more, and a t-test confirms that at a level of 0.05 for "
     "all rows together. Alternating runs are compared turn by turn. Between separate runs the machine's speed drifts, "
     "so times and rates must differ by more than a factor of 3, and sizes and counts by more than 10 percent. If the "
-    "machine was busy, only sizes, counts and CPU times get a verdict. Rows that explain others get none."
+    "machine was busy, only sizes, counts and CPU times get a verdict, and the times of two alternating files "
+    "if they differ by more than 25 percent. Rows that explain others get none."
 )
 PAIRED_CHANGE = (
     "The change is the median of the changes within each turn. Before and after are medians over all turns, "
@@ -43,7 +46,7 @@ PAIRED_CHANGE = (
 DRIFT = "drift could explain the change"
 SCATTER = "its runs vary too much"
 REDEFINED = "its definition has changed"
-AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
+AMOUNTS = frozenset({"B", "KiB", "MiB", "MB", "per object"})
 COUNTER = "per object"
 """The unit of rows that a result leaves out if they are 0."""
 
@@ -52,7 +55,7 @@ def read(path: Path) -> Result:
     """Raises CommandError."""
     try:
         data = require_limited_depth(text.decode_and_normalize_text(path.read_bytes()).encode())
-        return msgspec.convert(json.loads(data), Result, strict=False)
+        return _correct_labels(msgspec.convert(json.loads(data), Result, strict=False))
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
@@ -60,6 +63,20 @@ def read(path: Path) -> Result:
     except (text.EncodingError, msgspec.ValidationError, JsonLimitError) as error:
         why = str(error)
     raise CommandError(f"{path} is not a result of kube bench: {why}")
+
+
+def _correct_labels(result: Result) -> Result:
+    """Releases up to 0.10.0 misnamed the units of memory and one chart, and wrote 0 for its periods without samples."""
+    units = {"KB": "KiB", "MB": "MiB"}
+    for row in result.rows:
+        if row.name != "the directory":  # store/open does count powers of ten
+            row.unit = units.get(row.unit, row.unit)
+    for each in result.timelines:
+        each.unit = units.get(each.unit, each.unit)
+        if each.title == f"{each.step}: latency":
+            each.title = f"{each.step}: time until a copy is finished"
+            each.series = {name: [value or None for value in values] for name, values in each.series.items()}
+    return result
 
 
 class RowChange(NamedTuple):
@@ -71,7 +88,7 @@ class RowChange(NamedTuple):
     """Why the row could not be judged."""
 
 
-def judge(before: Row, after: Row, level: float, *, is_paired: bool) -> tuple[str, str]:
+def judge(before: Row, after: Row, level: float, *, is_paired: bool, drift: float = 1.0) -> tuple[str, str]:
     """Returns the verdict and the doubt of a ``RowChange``. ``level`` is this row's part of ``LEVEL``."""
     if min(len(before.samples), len(after.samples)) < LEAST_RUNS:
         return "too few runs", "too few runs"
@@ -79,7 +96,6 @@ def judge(before: Row, after: Row, level: float, *, is_paired: bool) -> tuple[st
     if is_paired:
         loss = estimate_paired(*sides)
         level /= len(LOOKS)
-        drift = 1.0
         may_be_worse = 1 - loss.p_above(log(1 + TOLERATED_LOSS)) > LEVEL / 2
     else:
         loss = estimate_unpaired(*sides)
@@ -101,6 +117,13 @@ def have_alternated(before: Result, after: Result) -> bool:
     return bool(after.alternation) and before.alternation == after.alternation
 
 
+def are_two_files(before: Result, after: Result) -> bool:
+    keys = ("file", "workload")
+    return have_alternated(before, after) and any(
+        before.settings.get(key) != after.settings.get(key) for key in keys
+    )
+
+
 def depends_on_wall_time(row: Row) -> bool:
     return row.unit not in AMOUNTS and "processor time" not in f"{row.name} {row.chart}".lower()
 
@@ -113,6 +136,7 @@ def compare_rows(before: Result, after: Result) -> list[RowChange]:
     judged = sum(not is_detail(second) for _, second in pairs)
     changes = []
     for first, second in pairs:
+        is_paired = have_alternated(before, after) and len(first.samples) == len(second.samples)
         if first.definition != second.definition:
             outcome = "redefined", "" if is_detail(second) else REDEFINED
         elif first.is_incomplete or second.is_incomplete:
@@ -122,9 +146,10 @@ def compare_rows(before: Result, after: Result) -> list[RowChange]:
         elif before.invalid or after.invalid:
             outcome = "no verdict", "a run was invalid"
         elif was_busy and depends_on_wall_time(second):
-            outcome = "machine busy", "machine busy"
+            outcome = judge(first, second, LEVEL / judged, is_paired=is_paired, drift=BUSY_DRIFT)
+            if outcome[0] not in ("better", "worse") or not are_two_files(before, after):
+                outcome = "machine busy", "machine busy"
         else:
-            is_paired = have_alternated(before, after) and len(first.samples) == len(second.samples)
             outcome = judge(first, second, LEVEL / judged, is_paired=is_paired)
         changes.append(RowChange(first, second, *outcome))
     return changes
@@ -205,9 +230,10 @@ def compare(before: Result, after: Result) -> Result:
     if doubts & {DRIFT, SCATTER, "too few runs"} and not have_alternated(before, after):
         notes.append(
             "A machine's speed drifts between separate runs. For a verdict, let both sides alternate: "
-            + _alternating_command(after)
+            + _alternating_command(before, after)
         )
     sides = {"before": before, "after": after}
+    files = {f"File {side}": str(each.settings.get("file")) for side, each in sides.items()}
     return replace(
         after,
         description=f"{after.description} {METHOD}",
@@ -218,7 +244,7 @@ def compare(before: Result, after: Result) -> Result:
         sweep=None,
         checks=after.checks
         + [replace(each, text=f"before: {each.text}") for each in before.guarantees.values()],
-        facts=_merge_facts(before.facts, after.facts),
+        facts=(files if are_two_files(before, after) else {}) | _merge_facts(before.facts, after.facts),
         server={side: each.server_name for side, each in sides.items() if each.server},
         timelines=[
             replace(timeline, title=f"{timeline.title}, {side}")
@@ -257,9 +283,11 @@ def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
     return f"{100 * median(changes):+.1f} %" if changes else ""
 
 
-def _alternating_command(result: Result) -> str:
+def _alternating_command(before: Result, result: Result) -> str:
     if result.benchmark == "operator":
         return "kube bench operator --baseline OLD ... -- NEW"
+    if before.settings.get("workload") != result.settings.get("workload"):
+        return "kube bench run BEFORE.yaml AFTER.yaml"
     if result.settings.get("kubeconfig"):
         return "kube bench run FILE --kubeconfig BEFORE --kubeconfig AFTER"
     if result.benchmark.startswith("run/"):

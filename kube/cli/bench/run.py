@@ -1,7 +1,8 @@
 """Measure your own manifest or workload file, on any cluster.
 
 Example: kube bench run deployment.yaml --count 100
-To compare two clusters by turns, give --up, --kubeconfig or --context twice, or --kubeconfig and --up.
+To compare two manifests or workload files by turns, name both. For two clusters, give --up, --kubeconfig or --context twice,
+or --kubeconfig and --up.
 """
 
 import sys
@@ -24,23 +25,23 @@ from kube.bench.reporting.results import Result
 from kube.bench.run import RunOptions, check_options, run_plan
 from kube.bench.worker import run_worker
 from kube.scenarios.inputs.values import RatePerSecond, Seconds, decode_custom_value
+from kube.sdk.manifest_reader import download, is_url
 
 DESCRIPTION = (
     "Each run has new namespaces, and a new `kube up` unless a kubeconfig is given. Requests are sent over HTTP/1.1 "
     "when they are due, and the times of requests and copies count from then. A pod's times count from its creation "
     "until a watch reports each phase, and `request to pod ready` includes the wait before that. "
-    "Checked: every request succeeds, every pod and copy becomes ready, every watch "
+    "Checked: every request succeeds, every pod and copy becomes ready, no pod is broken at its end, every watch "
     "gets every write, and the load generator keeps up. Otherwise the run is invalid, with exit status 3."
 )
 
 
 def add_options(parser: Parser) -> None:
-    parser.usage = "%(prog)s FILE [OPTIONS]"
+    parser.usage = "%(prog)s FILE [OPTIONS]\n       %(prog)s BEFORE AFTER [OPTIONS]"
     parser.add_argument(
         "file",
-        type=Path,
         metavar="FILE",
-        help=f"a manifest, a directory of manifests, a workload file, - for standard input, or one of {', '.join(SHIPPED)}",
+        help=f"a manifest or its URL, a directory, a kustomization, a Helm chart, a workload file, - for standard input, or one of {', '.join(SHIPPED)}",
     )
     parser.option("--count", None, "the number of copies [that of the workload file, or 1]")
     parser.option(
@@ -70,6 +71,11 @@ def add_options(parser: Parser) -> None:
             f"{text}, in the steps that have this field, or else in all",
             type=partial(_connections, least),
         )
+    parser.add_argument(
+        "--expect-broken-pods",
+        action="store_true",
+        help="accept pods that have crashed or lost their readiness by the end of the run",
+    )
     parser.runs(3)
     parser.add_argument("--piped", type=Path, help=SUPPRESS)
     parser.add_argument(
@@ -134,9 +140,15 @@ def _decode_option(form: type, text: str) -> float:
 
 def read_plan(options: Namespace) -> Plan:
     """Raises BenchmarkError."""
+    path = Path(options.file).expanduser()
+    data = None
     try:
+        if options.piped:
+            path, data = Path("stdin"), options.piped.read_bytes()
+        elif is_url(options.file):
+            path, data = Path(path.name), download(options.file)
         return Plan(
-            Path("stdin") if options.piped else options.file,
+            path,
             count=options.count,
             until=options.until,
             rate=options.rate,
@@ -144,9 +156,10 @@ def read_plan(options: Namespace) -> Plan:
             watchers=options.watchers,
             connections=options.connections,
             namespace=options.namespace,
-            data=options.piped.read_bytes() if options.piped else None,
+            data=data,
+            expect_broken_pods=options.expect_broken_pods,
         )
-    except ConfigFileError as error:
+    except (ConfigFileError, OSError) as error:
         raise BenchmarkError(str(error)) from None
 
 

@@ -1,5 +1,6 @@
-"""Reads from the command line which two versions or clusters alternate."""
+"""Reads from the command line which two versions, clusters or files alternate."""
 
+import re
 import shlex
 import shutil
 import sys
@@ -15,6 +16,9 @@ from kube.base.shell import split_command
 from kube.bench.errors import BenchmarkError
 from kube.bench.harness import Parser, parse
 from kube.cli.errors import CommandError
+
+SWITCHES = ("--yes", "--expect-broken-pods", "-h", "--help")
+"""The options of `kube bench run` that take no value."""
 
 
 class Side(NamedTuple):
@@ -35,6 +39,59 @@ def join_up_options(arguments: list[str]) -> list[str]:
     """Joins --up with its value, which argparse would otherwise take for an option."""
     words = iter(arguments)
     return [f"--up={next(words, '')}" if word == "--up" else word for word in words]
+
+
+def find_files(arguments: list[str]) -> list[int]:
+    """Returns the positions of the files among the arguments of `kube bench run`, whose parser is slow to import."""
+    own, rest = split_program(arguments)
+    found = []
+    words = iter(enumerate(own))
+    for index, word in words:
+        if word == "-" or not word.startswith("-"):
+            found.append(index)
+        elif "=" not in word and word not in SWITCHES and not re.match(r"-n.", word):
+            next(words, None)
+    return [*found, *range(len(own) + 1, len(own) + len(rest))]
+
+
+def split_by_file(arguments: list[str]) -> list[list[str]]:
+    """Returns the arguments for each file on its own. Raises UsageError."""
+    files = find_files(arguments)
+    if len(files) > 2:
+        names = shlex.join(arguments[index] for index in files)
+        raise click.UsageError(f"name one file to measure, or two to compare, but not {names}")
+    if len(files) < 2:
+        return [arguments]
+    return [arguments[:other] + arguments[other + 1 :] for other in reversed(files)]
+
+
+def choose_files(before: list[str], after: list[str], options: Namespace) -> tuple[Side, Side]:
+    """Takes the arguments for each of two files. Raises UsageError and CommandError."""
+    from kube.cli.bench import run  # noqa: PLC0415  # slow to import
+
+    flags = [word.partition("=")[0] for word in after]
+    has_two_clusters = flags.count("--up") + flags.count("--kubeconfig") > 1 or flags.count("--context") > 1
+    if options.against or options.sweep or options.baseline is not None or has_two_clusters:
+        raise click.UsageError("two files can't be used with --against, --baseline, --sweep or two clusters")
+    parsed = {"before": parse("run", run, before), "after": parse("run", run, after)}
+    try:
+        previews = [f"{each.file}: {run.read_options(each)[0].preview()}" for each in parsed.values()]
+    except BenchmarkError as error:
+        raise CommandError(str(error)) from None
+    shared = ["--runs=1", *confirm_borrowed_cluster(parsed["after"], "".join(previews))]
+    return (
+        Side(f"before ({parsed['before'].file})", sys.executable, shared + before),
+        Side(f"after ({parsed['after'].file})", sys.executable, shared + after),
+    )
+
+
+def confirm_borrowed_cluster(given: Namespace, preview: str) -> list[str]:
+    """Returns the arguments with which the turns use the kubeconfig's cluster without asking again."""
+    if not given.kubeconfig:
+        return []
+    cluster = {name: str(value) for name in ("kubeconfig", "context") if (value := getattr(given, name))}
+    confirm_once(cluster, lambda: preview, ask=not given.yes)
+    return ["--yes", f"--context={cluster['context']}"]
 
 
 def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> tuple[Side, Side] | None:
@@ -59,7 +116,7 @@ def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> 
         if options.turns or options.fail_if_worse:
             flag = "--turns" if options.turns else "--fail-if-worse"
             raise click.UsageError(
-                f"{flag} can only be used with --against or --baseline, or with two clusters"
+                f"{flag} can only be used with --against or --baseline, or with two clusters or files"
             )
         return None
     if names != ["operator"] or options.against:

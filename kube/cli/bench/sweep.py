@@ -12,8 +12,9 @@ from kube.bench.errors import BenchmarkError
 from kube.bench.harness import SWEPT_OPTIONS, parse
 from kube.bench.reporting import busy
 from kube.bench.reporting.results import Result, Sweep, figure
+from kube.bench.rows import HEALTH_ROWS
 from kube.cli.bench import run
-from kube.cli.bench.sides import Side, confirm_once
+from kube.cli.bench.sides import Side, confirm_borrowed_cluster
 from kube.cli.errors import CommandError
 
 TURNS = 3
@@ -38,11 +39,7 @@ def plan_sweep(arguments: list[str], options: Namespace) -> tuple[Sweep, list[Si
         except BenchmarkError as error:
             raise CommandError(f"with {label}: {error}") from None
         previews.append(f"With {label}: {plan.preview()}")
-    shared = ["--runs=1", *arguments]
-    if given.kubeconfig:
-        cluster = {name: str(value) for name in ("kubeconfig", "context") if (value := getattr(given, name))}
-        confirm_once(cluster, lambda: "".join(previews), ask=not given.yes)
-        shared = ["--yes", f"--context={cluster['context']}", *shared]
+    shared = [*confirm_borrowed_cluster(given, "".join(previews)), "--runs=1", *arguments]
     return (
         sweep,
         [Side(label, sys.executable, [f"--{label}", *shared]) for label in sweep.labels],
@@ -124,7 +121,8 @@ def _build_table(results: Mapping[str, Result]) -> list[list[str]]:
         row.name: row.unit
         for each in results.values()
         for row in each.rows
-        if not row.too_few_values and (not row.is_detail or row.name.endswith("watch lag p50"))
+        if not row.too_few_values
+        and (not row.is_detail or row.name.endswith("watch lag p50") or row.name in HEALTH_ROWS)
     }
     lines = [[name, *(each.get(name, "") for each in columns), unit] for name, unit in units.items()]
     return [["", *results, "unit"], *lines]

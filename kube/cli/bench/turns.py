@@ -38,9 +38,11 @@ def needs_another_turn(turns: list[Turn], seconds: float = 0.0) -> bool:
         return True
     if len(turns) == compare.LOOKS[-1] or seconds > TIME_LIMIT:
         return False
-    if 0 < len(_quiet(turns)) < TURNS:
-        return True
-    return any(each.doubt == compare.SCATTER for each in compare.compare_rows(*merge_turns(turns)))
+    merged = merge_turns(turns)
+    changes = compare.compare_rows(*merged)
+    if compare.are_two_files(*merged) and any(each.verdict == "worse" for each in changes):
+        return False  # that answers whether the change has made it slower
+    return 0 < len(_quiet(turns)) < TURNS or any(each.doubt == compare.SCATTER for each in changes)
 
 
 def is_invalid(turn: Turn) -> bool:

@@ -6,7 +6,7 @@ Colors are set through CSS classes, so the page's style sheet can choose them fo
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from html import escape
-from itertools import repeat
+from itertools import groupby, repeat
 from math import ceil, floor, log10
 from typing import Final
 
@@ -28,6 +28,8 @@ _PALETTE_SIZE: Final = 6
 
 Series = Mapping[str, Sequence[float]]
 """Maps each series name to its value in each period."""
+SparseSeries = Mapping[str, Sequence[float | None]]
+"""None stands for a period without samples, which is drawn as a gap."""
 
 _TIME_AXIS_STEP_SECONDS: Final = tuple(
     [
@@ -95,15 +97,22 @@ def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") ->
     ) + _draw_chart("".join(shapes), series, scale)
 
 
-def draw_line_chart(series: Series, scale: ChartScale) -> str:
+def draw_line_chart(series: SparseSeries, scale: ChartScale) -> str:
     shapes = [
-        f'<path class="line l{index}" d="M{_build_step_function_svg_path(values, scale)}"/>'
+        f'<path class="line l{index}" d="{"".join(_iter_line_segments(values, scale))}"/>'
         for index, values in enumerate(series.values())
         if values
     ]
     return _draw_legend([(f"l{index}", name) for index, name in enumerate(series)]) + _draw_chart(
         "".join(shapes), series, scale
     )
+
+
+def _iter_line_segments(values: Sequence[float | None], scale: ChartScale) -> Iterator[str]:
+    for _, periods in groupby(range(len(values)), key=lambda index: values[index] is None):
+        indexes = list(periods)
+        if known := [value for index in indexes if (value := values[index]) is not None]:
+            yield f"M{_build_step_function_svg_path(known, scale, first=indexes[0])}"
 
 
 def draw_replica_sparkline(ready: Sequence[float], desired: Sequence[float], scale: ChartScale) -> str:
@@ -124,12 +133,15 @@ def _draw_legend(entries: Sequence[tuple[str, str]]) -> str:
 
 
 def _build_step_function_svg_path(
-    values: Sequence[float], scale: ChartScale, *, backwards: bool = False
+    values: Sequence[float], scale: ChartScale, *, backwards: bool = False, first: int = 0
 ) -> str:
     """Returns SVG path data that draws each value as a horizontal line across its time period. The data
-    starts with coordinates, so the caller must prepend the SVG command ``M`` or ``L``.
+    starts with coordinates, so the caller must prepend the SVG command ``M`` or ``L``. The values begin at the period ``first``.
     """
-    ends = [scale.x_coordinate(min(scale.seconds, scale.period * index)) for index in range(len(values) + 1)]
+    ends = [
+        scale.x_coordinate(min(scale.seconds, scale.period * index))
+        for index in range(first, first + len(values) + 1)
+    ]
     steps = list(zip(ends, ends[1:], map(scale.y_coordinate, values), strict=False))
     if backwards:
         steps = [(end, begin, y) for begin, end, y in reversed(steps)]
@@ -141,7 +153,7 @@ def _build_step_function_svg_path(
     return "".join([*path, f"H{steps[-1][1]:.1f}"])
 
 
-def _draw_chart(shapes: str, series: Series, scale: ChartScale) -> str:
+def _draw_chart(shapes: str, series: SparseSeries, scale: ChartScale) -> str:
     """Wraps the shapes in an SVG with axes, outage markers and a tooltip for each period."""
     return (
         f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" role="img">{_draw_outages(scale, HEIGHT, WIDTH)}{"".join(_draw_grid(scale))}'
@@ -157,11 +169,14 @@ def _draw_grid(scale: ChartScale) -> Iterator[str]:
 
 
 def _draw_time_axis(scale: ChartScale, height: int, width: int) -> str:
+    most = 8 if width == WIDTH else 14
+    if 0 < scale.seconds < 2:  # whole seconds would give one or two labels
+        labels = {time: f"{time:.3g}s" for time in compute_numeric_axis_ticks(scale.seconds, most)}
+    else:
+        labels = {time: format_duration(time) for time in time_ticks(scale.seconds, most)}
     return "".join(
-        [
-            f'<text class="time" x="{scale.x_coordinate(time, width):.1f}" y="{height - 6}">{format_duration(time)}</text>'
-            for time in time_ticks(scale.seconds, 8 if width == WIDTH else 14)
-        ]
+        f'<text class="time" x="{scale.x_coordinate(time, width):.1f}" y="{height - 6}">{label}</text>'
+        for time, label in labels.items()
     )
 
 
@@ -173,16 +188,26 @@ def _draw_outages(scale: ChartScale, height: int, width: int) -> str:
         drawn.append(
             f'<rect class="outage" x="{x:.1f}" y="{MARGIN_TOP}" width="{max(end - x, 2):.1f}" height="{height - MARGIN_TOP - MARGIN_BOTTOM}"/>'
         )
-        if x >= free:
-            drawn.append(f'<text class="event" x="{x:.1f}" y="{MARGIN_TOP - 5}">{escape(each.what)}</text>')
-            free = x + 7 * len(each.what)
+        length = 7 * len(each.what)
+        left = max(min(x, width - length), 0)
+        if left >= free:
+            drawn.append(
+                f'<text class="event" x="{left:.1f}" y="{MARGIN_TOP - 5}">{escape(each.what)}</text>'
+            )
+            free = left + length
     return "".join(drawn)
 
 
-def _draw_tooltips(series: Series, scale: ChartScale) -> Iterator[str]:
+def _draw_tooltips(series: SparseSeries, scale: ChartScale) -> Iterator[str]:
     for index in range(max(map(len, series.values()), default=0)):
         begin, end = scale.period * index, min(scale.seconds, scale.period * (index + 1))
-        values = "\n".join([f"{name}: {scale.text(each[index])}" for name, each in series.items()])
+        column = {name: each[index] for name, each in series.items()}
+        values = "\n".join(
+            [
+                f"{name}: {'no samples' if value is None else scale.text(value)}"
+                for name, value in column.items()
+            ]
+        )
         yield (
             f'<rect class="note" x="{scale.x_coordinate(begin):.1f}" y="{MARGIN_TOP}" width="{scale.x_coordinate(end) - scale.x_coordinate(begin):.1f}" '
             f'height="{HEIGHT - MARGIN_TOP - MARGIN_BOTTOM}"><title>{format_duration(begin)}\n{escape(values)}</title></rect>'

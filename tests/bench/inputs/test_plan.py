@@ -91,8 +91,6 @@ def test_a_contradictory_file_is_refused(fields, message):
 @pytest.mark.parametrize(
     ("name", "text", "path", "message"),
     [
-        ("Chart.yaml", "name: a", ".", "use helm template"),
-        ("kustomization.yaml", "resources: []", ".", "use kubectl kustomize"),
         ("a.yaml", " \n", "a.yaml", "the file is empty"),
         ("a.yaml", "- 1", "a.yaml", r"a\.yaml"),
         ("a.yaml", "seed: 1\n---\nseed: 2", "a.yaml", "put objects under manifest"),

@@ -305,7 +305,7 @@ def test_a_short_burst_of_work_is_no_overload():
 
 @pytest.mark.parametrize(("pods", "title"), [(0, "Copies"), (1, "Pods by phase")])
 def test_a_long_timeline_is_thinned_and_shows_copies_if_there_are_no_pods(pods, title):
-    counts = [0, 0, 0, pods, 0, 1]
+    counts = [0, 0, 0, pods, 0, 0, 1]
     timeline = RunTimeline(0)
     timeline.advance(60, lambda: counts)
     built = timeline.build(counts)
