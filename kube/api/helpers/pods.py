@@ -32,6 +32,8 @@ DISRUPTION_TARGET: Final = "DisruptionTarget"
 
 MIRROR_POD_ANNOTATION: Final = "kubernetes.io/config.mirror"
 CONFIG_SOURCE_ANNOTATION: Final = "kubernetes.io/config.source"
+IN_PROCESS_SOURCE: Final = "kube-actors"
+"""The config source of a mirror pod that stands for a component of the cluster's own process."""
 DELETION_COST_ANNOTATION: Final = "controller.kubernetes.io/pod-deletion-cost"
 
 _DELETION_COST_PATTERN: Final = re.compile("-[0-9]+|[1-9][0-9]*|0", re.ASCII)
@@ -94,6 +96,10 @@ def active_pods(pods: Iterable[v1.Pod]) -> list[v1.Pod]:
 def is_mirror_pod(pod: v1.Pod) -> bool:
     """Whether the pod represents a static pod of a node."""
     return MIRROR_POD_ANNOTATION in pod.metadata.annotations
+
+
+def is_in_process_component(pod: v1.Pod) -> bool:
+    return pod.metadata.annotations.get(CONFIG_SOURCE_ANNOTATION) == IN_PROCESS_SOURCE and is_mirror_pod(pod)
 
 
 def is_static_pod(pod: v1.Pod) -> bool:

@@ -6,7 +6,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import CONFIG_SOURCE_ANNOTATION, MIRROR_POD_ANNOTATION, is_pod_ready
+from kube.api.helpers.pods import (
+    CONFIG_SOURCE_ANNOTATION,
+    IN_PROCESS_SOURCE,
+    MIRROR_POD_ANNOTATION,
+    is_pod_ready,
+)
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
@@ -14,7 +19,6 @@ from kube.apimachinery.time import Time
 from kube.cli.kind.nodes import CONTROL_PLANE
 from kube.client.typed import TypedClient
 from kube.cluster.cluster import Cluster
-from kube.kubelet.pods.static_manifests import IN_PROCESS_SOURCE
 
 _COMPONENTS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _CONDITIONS: Final = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")

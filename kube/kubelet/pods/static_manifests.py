@@ -22,8 +22,6 @@ from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.manifest import parse_manifest_objects
 
 CONFIG_HASH_ANNOTATION: Final = "kubernetes.io/config.hash"
-IN_PROCESS_SOURCE: Final = "kube-actors"
-"""The config source of a mirror pod that stands for a component of the cluster's own process."""
 MAX_SIZE: Final = 10 << 20
 
 

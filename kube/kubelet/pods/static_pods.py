@@ -10,14 +10,14 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from kube.api.helpers.pods import CONFIG_SOURCE_ANNOTATION
+from kube.api.helpers.pods import is_in_process_component
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.mirror_pods import MirrorPodManager
-from kube.kubelet.pods.static_manifests import IN_PROCESS_SOURCE, MAX_SIZE, read_static_pod
+from kube.kubelet.pods.static_manifests import MAX_SIZE, read_static_pod
 from kube.kubelet.pods.status_manager import StatusManager
 
 POLL_INTERVAL_SECONDS: Final = 1.0
@@ -131,10 +131,7 @@ class StaticPodManager:
         running = self._running.get(_pod_key(mirror))
         if running is None:
             # A node copied from a real cluster (``described``) has no manifests, so it keeps its mirror pods.
-            is_kept = (
-                self._state.config.described is not None
-                or mirror.metadata.annotations.get(CONFIG_SOURCE_ANNOTATION) == IN_PROCESS_SOURCE
-            )
+            is_kept = self._state.config.described is not None or is_in_process_component(mirror)
             if not gone and (not is_kept or mirror.metadata.deletion_timestamp):
                 self._host.start(self._delete_mirror_pod(mirror), "delete mirror pod")
             return

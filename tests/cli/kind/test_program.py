@@ -286,6 +286,7 @@ async def test_kube_system_shows_the_components_and_pods_follow_the_rules(shell:
         }
         await client.apply(build_pod(spec={"restartPolicy": "Never"}))
         await client.wait_for("pod/web", "Error", timeout=READY)
+        assert await client.logs(pods[0]) == ""
         await client.delete(pods[0])
         await client.wait_for_deletion(pods[0], timeout=READY)
         await client.wait_for("pod", pods[0].metadata.name, namespace="kube-system", timeout=READY)

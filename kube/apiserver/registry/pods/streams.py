@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from kube.api.helpers.pods import is_in_process_component
 from kube.api.types.core_v1 import Pod, PodLogOptions
 from kube.apimachinery import field
 from kube.apimachinery.errors import bad_request, invalid
@@ -33,12 +34,12 @@ class LogRest:
         self._pods = pods
 
     async def connect(self, ctx: Context, options: PodLogOptions, _path: str) -> PodStream | None:
-        """Returns None if the pod is not scheduled yet and therefore has no log."""
+        """Returns None if the pod has no log, because it is not scheduled yet or only stands for a component."""
         if errors := _log_option_errors(ctx, options):
             raise invalid("PodLogOptions", ctx.name, errors)
         pod = (await self._pods.get(ctx)).object
         container = resolve_container_name(pod, options.container)
-        if not pod.spec.node_name:
+        if not pod.spec.node_name or is_in_process_component(pod):
             return None
         if options.stream not in (None, "All"):  # kubelets cannot return stdout or stderr alone
             raise bad_request(
