@@ -157,7 +157,7 @@ def _build_api_resources(resource: Resource, *, has_hash: bool) -> list[meta_v1.
             name=resource.plural,
             singular_name=resource.singular,
             namespaced=resource.namespaced,
-            kind=resource.kind,
+            kind=resource.discovery_kind,
             verbs=resource.discovery_verbs,
             short_names=resource.short_names,
             categories=resource.categories,
@@ -206,7 +206,7 @@ def _response_kind(resource: Resource) -> meta_v1.GroupVersionKind:
     """
     if resource.is_custom and resource.stored:
         return meta_v1.GroupVersionKind(group=resource.group, version=resource.version, kind=resource.kind)
-    return meta_v1.GroupVersionKind(kind=resource.kind)
+    return meta_v1.GroupVersionKind(kind=resource.discovery_kind)
 
 
 def _build_subresource_discovery(

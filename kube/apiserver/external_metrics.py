@@ -12,7 +12,7 @@ from kube.apimachinery.errors import ApiError, internal_error
 from kube.apimachinery.quantity import Quantity, from_nano
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
 
 TIMEOUT_SECONDS: Final = 5.0
 _MAX_VALUE: Final = 9e15
@@ -40,10 +40,13 @@ class MetricFunction:
         self.running_calls = 0
         self.last_error = ""
         """Empty unless the latest call failed."""
+        self.called_at = 0.0
+        """The Unix time of the latest call."""
         self._function = function
 
-    async def read(self) -> list[_Series]:
+    async def read(self, now: float) -> list[_Series]:
         """Raises ApiError (500)."""
+        self.called_at = now
         self.running_calls += 1
         try:
             async with loop_lag_tolerant_timeout(TIMEOUT_SECONDS):
@@ -69,7 +72,7 @@ class MetricFunction:
         problem = problem[:_MAX_ERROR_LENGTH].encode(errors="replace").decode()
         message = f"the function of the external metric {self.name} {problem}"
         if not self.last_error:
-            get_logger(USER).error(message, exc_info=cause)
+            get_logger(USER).error(Checked(message), exc_info=cause)
         self.calls += 1
         self.last_error = message
         return internal_error(message)

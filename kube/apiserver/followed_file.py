@@ -8,7 +8,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.reload_metrics import ReloadMetrics
 from kube.base.callbacks import call_host_function
 from kube.base.clock import Clock
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
 from kube.base.metrics import Metrics
 from kube.health.evidence import LastCall
 
@@ -68,9 +68,9 @@ async def reload_on_change(
         except Exception as error:  # noqa: BLE001  # a program may pass its own function
             problem = repr(error)
         # A file that was rejected is not read again until it changes.
-        if problem or found is not None or not is_rejected:
-            last_call.error = problem
+        is_unchanged = is_rejected and not problem and found is None
+        last_call.record((last_call.error or "") if is_unchanged else problem)
         if problem and problem != known:
-            log.error("failed to reload configuration", configuration=name, error=problem)
+            log.error(Checked("failed to reload configuration"), configuration=name, error=problem)
             reloads.record_reload(failed=True)
         known = problem

@@ -21,18 +21,27 @@ USER: Final = f"{ROOT}.user"
 """The name of the logger for failures in user code, such as custom controllers."""
 
 _PACKAGE: Final = __file__[: -len("base/logging.py")]
-_ROUTINE_EVENTS: Final = (
-    "informer fell behind",
-    "kubelet fell behind",
-    "nftables rejected an update",
-    "discarded an incomplete record",
-    "watch cache can read the stored objects again",
-    "node deleted",
-)
-"""The beginnings of the warnings that need nothing from the user. All others are assumed to."""
 _REPEAT_SECONDS: Final = 600.0
 """A warning that returns after this long is a new incident."""
 _MAX_REMEMBERED: Final = 1000
+
+
+class Advice(str):
+    """Marks the message of a warning that reports no failure. It does not affect the cluster's health."""
+
+    __slots__ = ()
+
+
+class Routine(Advice):
+    """Marks the message of a warning that needs nothing from the user, so only configured handlers get it."""
+
+    __slots__ = ()
+
+
+class Checked(str):
+    """Marks the message of a failure whose part has a health check, which also notices the recovery."""
+
+    __slots__ = ()
 
 
 class WarningListener(Protocol):
@@ -47,7 +56,7 @@ WARNING_LISTENERS: Final[list[WarningListener]] = []
 
 
 def notify_warning_listeners(event: str, fields: Mapping[str, Any]) -> None:
-    if not event.startswith(_ROUTINE_EVENTS):
+    if not isinstance(event, Checked):
         for listener in tuple(WARNING_LISTENERS):
             listener.record_warning(event, fields)
 
@@ -75,7 +84,7 @@ class _LastResortLogHandler(logging.Handler):
             return self._is_new(hash((event, *subject, error and format_failure(error))), record.created)
         # On virtual time, failures are planned. A command that is only a client reports its errors itself.
         is_embedded = record.name.startswith((f"{ROOT}.cluster.", f"{ROOT}.store.")) and not WARNING_LISTENERS
-        if event.startswith(_ROUTINE_EVENTS) or not (
+        if getattr(record, "is_routine", False) or not (
             is_embedded or any(each.is_real_time for each in WARNING_LISTENERS)
         ):
             return False
@@ -250,12 +259,13 @@ def _to_stdlib_logger_arguments(
     _: Any, __: str, event: MutableMapping[str, Any]
 ) -> tuple[tuple[str], dict[str, Any]]:
     """Converts a structlog event to the arguments of a standard logger method."""
+    is_routine = isinstance(event.get("event"), Routine)
     message = str(event.pop("event", ""))
     arguments = {key: event.pop(key) for key in ("exc_info", "stack_info") if key in event}
     fields = dict(event)
     text = " ".join((message, *(f"{key}={_quote_log_value(value)}" for key, value in fields.items())))
     return (text,), {
-        "extra": {"event": message, "fields": fields},
+        "extra": {"event": message, "fields": fields, "is_routine": is_routine},
         "stacklevel": _CALLER_STACK_LEVEL,
         **arguments,
     }

@@ -296,7 +296,7 @@ class Metrics:
         """Renders the Prometheus text format, version 0.0.4. Metrics without values are omitted, and so are those
         whose name starts with ``skip_prefix``.
 
-        ``common`` are labels for every series of the counters, gauges and histograms.
+        ``common`` are labels for every series. A series that has such a label itself keeps its own value.
         """
         self.settle()
         lines: list[str] = []
@@ -305,7 +305,7 @@ class Metrics:
                 continue
             lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():
-                labels = _format_labels((*family.labels, *common), (*values, *common.values()))
+                labels = _format_labels(family.labels, values, common)
                 if isinstance(child, Histogram):
                     lines += [
                         _format_sample(f"{family.name}_bucket", [*labels, f'le="{bound}"'], count)
@@ -319,7 +319,8 @@ class Metrics:
             if skip_prefix and name.startswith(skip_prefix):
                 continue
             samples = [
-                _format_sample(name, _format_labels(names, values), *measured) for values, *measured in read()
+                _format_sample(name, _format_labels(names, values, common), *measured)
+                for values, *measured in read()
             ]
             if samples:
                 lines += (*_format_header(name, kind, help_), *samples)
@@ -337,10 +338,9 @@ def _format_header(name: str, kind: str, help_: str) -> tuple[str, str]:
     return f"# HELP {name} {text}\n", f"# TYPE {name} {kind}\n"
 
 
-def _format_labels(names: Labels, values: Labels) -> list[str]:
-    return [
-        f'{name}="{value.translate(_ESCAPES)}"' for name, value in sorted(zip(names, values, strict=True))
-    ]
+def _format_labels(names: Labels, values: Labels, common: dict[str, str]) -> list[str]:
+    labels = common | dict(zip(names, values, strict=True))
+    return [f'{name}="{value.translate(_ESCAPES)}"' for name, value in sorted(labels.items())]
 
 
 def _format_sample(name: str, labels: list[str], value: float, at: float | None = None) -> str:

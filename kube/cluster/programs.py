@@ -14,7 +14,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import service_account_user
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Advice, get_logger
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig
 from kube.cluster.pod_backend import PodBackend
@@ -100,7 +100,9 @@ class ClusterPrograms:
             self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
             if self._config.store is not None and self._config.data_dir is None:
                 get_logger(USER).warning(
-                    "the files of PersistentVolumes will be lost when this cluster stops: pass data_dir too"
+                    Advice(
+                        "the files of PersistentVolumes will be lost when this cluster stops: pass data_dir too"
+                    )
                 )
         return self._volumes
 

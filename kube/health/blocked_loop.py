@@ -12,9 +12,9 @@ from types import FrameType
 from typing import Final, NamedTuple
 
 from kube.base.clock import SystemClock, get_time_function_for_metrics
-from kube.base.logging import ROOT, USER, get_logger
+from kube.base.logging import ROOT, USER, Checked, get_logger
 from kube.base.terminal import BackgroundStderr
-from kube.health.ledger import Entry
+from kube.health.ledger import RECOVERY_SECONDS, Entry, Recurrence
 from kube.health.locations import get_package, is_installed, locate
 
 THREAD_NAME: Final = "kube blocked loop"
@@ -62,15 +62,25 @@ def judge_probes(probes: Collection[Probe], entry: Entry) -> None:
         if probe.place:
             stalls[probe.function].append(probe)
     window = f"in the last {_WINDOW_SECONDS:g} s"
+    now = max(each.at for each in probes)
     for same in stalls.values():
         if _is_blocking(same):
             seconds = sum(each.held for each in same)
-            entry.record("unhealthy", f"{same[-1].place} has blocked it for {seconds:.1f} s {window}")
+            _judge_stalls(same, now, f"{same[-1].place} has blocked it for {seconds:.1f} s {window}", entry)
+    if late := [each for each in probes if each.delay >= _UNEXPLAINED_SECONDS and not each.place]:
+        detail = f"it was {late[-1].delay:.1f} s late: the process is overloaded, or was suspended"
+        _judge_stalls(late, now, detail, entry)
     delay = max(each.delay for each in probes)
-    if delay < _UNEXPLAINED_SECONDS:
-        entry.record("healthy", f"its longest delay {window} was {1000 * delay:.0f} ms")
-    elif entry.status != "unhealthy":
-        entry.record("unhealthy", f"it was {delay:.1f} s late: the process is overloaded, or was suspended")
+    entry.record("healthy", f"its longest delay {window} was {1000 * delay:.0f} ms")
+
+
+def _judge_stalls(stalls: list[Probe], now: float, detail: str, entry: Entry) -> None:
+    """A check runs only after a stall has ended, so a single one is a past event."""
+    recurrence = Recurrence(each.at for each in stalls)
+    if recurrence.is_ongoing(now) or now - recurrence.last_at < RECOVERY_SECONDS:
+        entry.record_failure(detail, is_current=recurrence.is_ongoing(now))
+    else:
+        entry.notes.append(detail)
 
 
 class BlockedLoopReporter:
@@ -167,7 +177,7 @@ class BlockedLoopReporter:
             "This call blocks the event loop, and with it the whole cluster. Use an async library or "
             f"asyncio.to_thread, or run the pod as module:name:\n{''.join(stack.format()).rstrip()}"
         )
-        log = partial(get_logger(USER).warning, message)
+        log = partial(get_logger(USER).warning, Checked(message))
         if self._terminal is None:
             log()
         else:

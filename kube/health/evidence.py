@@ -4,35 +4,31 @@ import asyncio
 import sys
 import threading
 from collections.abc import Mapping
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from kube.base.clock import Clock, LoopClock, get_underlying_clock
-from kube.base.logging import WARNING_LISTENERS
-from kube.health.ledger import GRACE_SECONDS, RECENT_SECONDS, Ledger, Status, shorten
+from kube.base.logging import WARNING_LISTENERS, Advice
+from kube.health.ledger import (
+    DEADLINE_SECONDS,
+    GRACE_SECONDS,
+    RECENT_SECONDS,
+    Ledger,
+    Recurrence,
+    Status,
+    shorten,
+)
 from kube.health.locations import describe_error
 
 _MAX_REMEMBERED: Final = 50
-_JUDGED_ELSEWHERE: Final = (
-    "reconcile failed",
-    "actor failed",
-    "actor is stopped",
-    "informer failed",
-    "admission webhook failed",
-    "a call has not returned",
-    "This call blocks",
-    "the function keeps triggering itself",
-    "the function of the external metric",
-    "failed to reload configuration",
-    "cannot list or watch",
-    "the cluster has failed",
-    "etcd can",
-    "alarm",
-)
-"""The beginnings of log events whose part has a check, which also notices when it recovers."""
-_LASTING: Final = ("a watch sink failed",)
-"""The beginnings of log events that end a part for good. Only the application knows whether it has replaced that part."""
-_ADVICE: Final = ("Warning: ", "the files of PersistentVolumes will be lost")
+_MAX_SHOWN_NOTES: Final = 5
+
+
+class PastEvent(NamedTuple):
+    text: str
+    recurrence: Recurrence
+    is_advice: bool = False
+    has_error: bool = False
 
 
 class CheckedPart(Protocol):
@@ -47,11 +43,13 @@ class Evidence:
         self.loop = asyncio.get_running_loop()
         self.is_real_time = not isinstance(get_underlying_clock(clock), LoopClock)
         self.parts: WeakKeyDictionary[CheckedPart, None] = WeakKeyDictionary()
-        self.ended: dict[str, str] = {}
-        """For each part of the user that no longer runs, the error that ended it, or ""."""
+        self.ended: dict[str, tuple[Status, str]] = {}
+        """The verdict on each part of the user that no longer runs."""
         self.has_started = False
-        """The warnings of a start are about settings and earlier runs, so they are not kept."""
-        self._warnings: dict[str, tuple[float, str]] = {}
+        """The warnings of a start are about settings and earlier runs, so they count as advice."""
+        self.tracebacks: dict[str, PastEvent] = {}
+        """The last one in the log of each pod, by its namespace and name."""
+        self._warnings: dict[str, PastEvent] = {}
         self._lock = threading.Lock()
         WARNING_LISTENERS.append(self)
 
@@ -60,8 +58,6 @@ class Evidence:
 
     def record_warning(self, event: str, fields: Mapping[str, Any]) -> None:
         """Any thread may call this."""
-        if not self.has_started or event.startswith((*_JUDGED_ELSEWHERE, *_ADVICE)):
-            return
         if _find_running_loop() not in (None, self.loop):
             return
         name, _, rest = event.partition("\n")
@@ -73,37 +69,47 @@ class Evidence:
             for key, value in fields.items()
             if isinstance(value, str | int) and key != "exc_info"
         ]
+        name = shorten(name.rstrip(":."), 600)
+        warning = PastEvent(
+            f"{name}: {shorten(', '.join(details), 600)}" if details else name,
+            Recurrence(),
+            is_advice=isinstance(event, Advice) or not self.has_started,
+            has_error=error is not None or "error" in fields,
+        )
         with self._lock:
-            warning = self.clock.monotonic(), shorten(", ".join(details), 600)
-            _remember(self._warnings, shorten(name.rstrip(":."), 600), warning)
+            _remember_event(self._warnings, name, warning, self.clock.monotonic())
 
     def check_parts(self, ledger: Ledger) -> None:
         for part in list(self.parts):
             part.check_health(ledger)
-        for name, error in list(self.ended.items()):
-            if ("your code", name) in ledger.entries:
-                if ledger.entries["your code", name].status == "healthy":
-                    del self.ended[name]  # it was started again
-            elif error:
-                ledger.open_entry("your code", name).record("unhealthy", f"it has stopped: {error}")
-            else:
-                ledger.open_entry("your code", name).record("not checked", "the application has stopped it")
+        for name, verdict in list(self.ended.items()):
+            entry = ledger.open_entry("your code", name)
+            if entry.status == "healthy":
+                del self.ended[name]  # it was started again
+            elif not entry.details:
+                entry.record(*verdict)
 
     def check_log(self, ledger: Ledger) -> None:
         """Any warning counts, so a failure shows even if no check was written for it."""
         now = self.clock.monotonic()
         with self._lock:
-            recent = [
-                (event, now - at, text)
-                for event, (at, text) in self._warnings.items()
-                if now - at < RECENT_SECONDS or event.startswith(_LASTING)
-            ]
-        for number, (event, age, text) in enumerate(sorted(recent), 1):
-            detail = f"{event}: {text}" if text else event
-            status: Status = "unhealthy" if age < RECENT_SECONDS else "not checked"
-            ledger.open_entry("log", f"logged warning {number}").record(status, f"{detail} ({age:.0f} s ago)")
-        if not recent:
-            ledger.open_entry("log", "warnings").record("healthy", "none in the last minute")
+            warnings = list(reversed(self._warnings.values()))
+        notes = []
+        number = 0
+        for each in warnings:
+            age = now - each.recurrence.last_at
+            detail = f"{each.text} ({age:.0f} s ago)"
+            is_ongoing = each.has_error and each.recurrence.is_ongoing(now)
+            if not each.is_advice and (is_ongoing or age < RECENT_SECONDS):
+                number += 1
+                entry = ledger.open_entry("log", f"logged warning {number}")
+                entry.record_failure(detail, is_current=is_ongoing, is_symptom=True)
+            elif age < DEADLINE_SECONDS:
+                notes.append(detail)
+        if notes or not number:
+            entry = ledger.open_entry("log", "warnings")
+            entry.record("healthy", "these need no action" if notes else "none in the last minute")
+            entry.notes = notes[:_MAX_SHOWN_NOTES]
 
 
 class LastCall:
@@ -113,17 +119,26 @@ class LastCall:
         self.name = name
         self.error: str | None = None
         """Empty after a successful call, and None before the first one."""
-        self.seconds = 0.0
+        self._called_at = 0.0
         register_part(self, clock)
+
+    def record(self, error: str, seconds: float = 0.0) -> None:
+        if not error and seconds >= GRACE_SECONDS:
+            error = f"its last call held up a request for {seconds:.0f} s"
+        self.error = error
+        self._called_at = read_time(self)
 
     def check_health(self, ledger: Ledger) -> None:
         entry = ledger.open_entry("your code", self.name)
         if self.error is None:
             entry.record("not checked", "it has not been called yet")
-        elif not self.error and self.seconds >= GRACE_SECONDS:
-            entry.record("unhealthy", f"its last call held up a request for {self.seconds:.0f} s")
         else:
-            entry.record_outcome(self.error, "its last call succeeded")
+            entry.record_last_call(self.error, read_time(self) - self._called_at)
+
+
+def read_time(part: CheckedPart) -> float:
+    """Returns the monotonic time of the part's cluster, whose clock a test can advance."""
+    return next((each.clock.monotonic() for each in _find_evidence(None) if part in each.parts), 0.0)
 
 
 def register_part(part: CheckedPart, clock: Clock | None) -> None:
@@ -137,10 +152,21 @@ def unregister_part(part: CheckedPart) -> None:
         evidence.parts.pop(part, None)
 
 
-def record_end(name: str, error: BaseException | None, clock: Clock | None) -> None:
-    """Keeps a part that has stopped in the ledger, until one with the same name runs."""
+def record_end(
+    name: str, error: BaseException | None, clock: Clock | None, status: Status = "unhealthy"
+) -> None:
+    """Keeps a part that has stopped in the ledger, until one with the same name runs. ``status`` is that of an error."""
+    verdict: tuple[Status, str] = ("not checked", "the application has stopped it")
+    if error is not None:
+        verdict = status, f"it has stopped: {describe_error(error)}"
     for evidence in _find_evidence(clock):
-        _remember(evidence.ended, name, "" if error is None else describe_error(error))
+        _remember(evidence.ended, name, verdict)
+
+
+def record_traceback(namespace: str, pod: str, text: str) -> None:
+    for evidence in _find_evidence(None):
+        traceback = PastEvent(text, Recurrence())
+        _remember_event(evidence.tracebacks, f"{namespace}/{pod}", traceback, evidence.clock.monotonic())
 
 
 def _find_evidence(clock: Clock | None) -> list[Evidence]:
@@ -155,6 +181,13 @@ def _find_running_loop() -> asyncio.AbstractEventLoop | None:
         return asyncio.get_running_loop()
     except RuntimeError:
         return None
+
+
+def _remember_event(recent: dict[str, PastEvent], key: str, event: PastEvent, now: float) -> None:
+    if key in recent:
+        event = event._replace(recurrence=recent[key].recurrence)
+    event.recurrence.record(now)
+    _remember(recent, key, event)
 
 
 def _remember(recent: dict[str, Any], key: str, value: object) -> None:

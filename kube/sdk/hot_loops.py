@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kube.apimachinery.json.changes import iter_changed_fields
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
 from kube.client.classes.codec import to_tree
 from kube.client.keys import meta_namespace_key
 from kube.sdk.status.history import Write
@@ -101,8 +101,10 @@ class HotLoopDetector:
             if obj.kind not in self._reported_kinds:
                 self._reported_kinds.add(obj.kind)
                 get_logger(USER).warning(
-                    "the function keeps triggering itself, because each call writes a new value or object: "
-                    "write it only when something else has changed",
+                    Checked(
+                        "the function keeps triggering itself, because each call writes a new value or object: "
+                        "write it only when something else has changed"
+                    ),
                     controller=self._controller,
                     key=key,
                     object=f"{obj.kind} {meta_namespace_key(obj)}",

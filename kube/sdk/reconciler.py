@@ -18,7 +18,7 @@ from kube.apimachinery.labels import parse_label_selector
 from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span, parse_positive_duration
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
 from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.classes.unchecked import UncheckedDecoder
@@ -26,7 +26,7 @@ from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
-from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Entry
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, RECOVERY_SECONDS, Entry
 from kube.health.locations import describe_wait
 from kube.sdk.cached_reads import Cache, CacheTransport
 from kube.sdk.call import Call
@@ -158,7 +158,7 @@ class FunctionReconciler:
     def judge_calls(self, entry: Entry) -> None:
         now = self._loop.time()
         loop, seen_at = self._hot_loop
-        if now - seen_at < HUNG_SECONDS:
+        if now - seen_at < RECOVERY_SECONDS:
             entry.record("unhealthy", f"it keeps triggering itself: {loop}")
         for key, call in islice(self._calls.items(), 1):
             if (seconds := now - call.started_at) >= GRACE_SECONDS and not call.task.done():
@@ -207,7 +207,9 @@ class FunctionReconciler:
                 self._end_call(key, call, is_retried=True)
                 raise TimeoutError(f"the function did not return within its timeout of {timeout:g}s")
         _LOG.warning(
-            "a call has not returned, so other objects are reconciled beside it; timeout= cancels such calls",
+            Checked(
+                "a call has not returned, so other objects are reconciled beside it; timeout= cancels such calls"
+            ),
             controller=self.name,
             key=key,
             seconds=timeout or _STUCK_SECONDS,

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
+from kube.health.evidence import record_end
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import (
@@ -294,7 +295,9 @@ class StoreFrontend(MemberObserver, ABC):
         member.report_watch_failures()
 
     def on_watch_sink_failed(self, error: Exception) -> None:
-        get_logger(USER).error("a watch sink failed, so the watch was closed", exc_info=error)
+        # Only the application knows whether it has replaced the watch.
+        record_end("watch of the store", error, None, status="not checked")
+        get_logger(USER).error(Checked("a watch sink failed, so the watch was closed"), exc_info=error)
 
     @abstractmethod
     def _update_leader(self) -> None:
@@ -397,7 +400,7 @@ class StoreFrontend(MemberObserver, ABC):
 
     async def activate_alarm(self, alarm: Alarm) -> None:
         """Activates an alarm on all members by writing it to the Raft log."""
-        self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
+        self._log.error(Checked("alarm"), member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 
     async def _wait_for_in_flight_slot(self) -> None:

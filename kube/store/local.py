@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
 from kube.base.durations import Span
-from kube.base.logging import get_logger
+from kube.base.logging import Advice, get_logger
 from kube.store.administration import Alarm, HashKV, MemberInfo
 from kube.store.arguments import INT64_LIMIT, coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
 from kube.store.client import StoreClient
@@ -297,7 +297,7 @@ class LocalStore(StoreClient):
         disarmed = await self.front.propose(AlarmRequest(AlarmAction.DEACTIVATE, alarm), 16)
         assert isinstance(disarmed, tuple)
         for each in disarmed:
-            _log.warning("alarm is no longer active", member=each.member, alarm=each.type.name)
+            _log.warning(Advice("alarm is no longer active"), member=each.member, alarm=each.type.name)
         return disarmed
 
     async def state(self) -> Snapshot:

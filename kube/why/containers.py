@@ -23,7 +23,7 @@ _KIND_BY_LOWERCASE_NAME: Final = {
     "configmap": "ConfigMap",
     "persistentvolumeclaim": "PersistentVolumeClaim",
 }
-_SETUP_FAILURE_REASONS: Final = (
+SETUP_FAILURE_REASONS: Final = (
     "FailedMount",
     "FailedAttachVolume",
     "FailedPrepareDynamicResources",
@@ -203,7 +203,7 @@ def _node_has_image(evidence: PodEvidence, image: str) -> bool:
 
 def _explain_container_creating(evidence: PodEvidence, otherwise: str) -> Finding:
     """Returns why the pod's containers have not been created yet."""
-    event = evidence.find_last_event(*_SETUP_FAILURE_REASONS, "Pulling", "Pulled")
+    event = evidence.find_last_event(*SETUP_FAILURE_REASONS, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":
         return Finding("ContainerCreating", otherwise)
     # pulling starts after volume and sandbox setup, so earlier failures are over

@@ -59,10 +59,13 @@ def test_only_the_code_of_the_user_is_reported_and_only_once(monkeypatch, caplog
     [
         ([], "not checked", "first measurement"),
         ([Probe(0, 2.0), Probe(0, 0.9, "resize (a.py:1)", 0.9)], "healthy", "2000 ms"),
-        ([Probe(0, 1.0, "resize (a.py:1)", 1.0)], "unhealthy", "resize (a.py:1)"),
-        ([Probe(0, 0.5, f"resize (a.py:{line})", 0.5) for line in range(6)], "unhealthy", "for 3.0 s"),
+        ([Probe(0, 1.0, "resize (a.py:1)", 1.0)], "not checked", "resize (a.py:1)"),
+        ([Probe(0, 1.0, "resize (a.py:1)", 1.0), Probe(11, 0.0)], "healthy", "1000 ms"),
+        ([Probe(at, 1.0, "resize (a.py:1)", 1.0) for at in (0, 5, 10)], "unhealthy", "resize (a.py:1)"),
+        ([Probe(2 * line, 0.5, f"resize (a.py:{line})", 0.5) for line in range(6)], "unhealthy", "for 3.0 s"),
         ([Probe(0, 0.5, f"step{number} (a.py:1)", 0.5) for number in range(6)], "healthy", "500 ms"),
-        ([Probe(0, 3.0)], "unhealthy", "overloaded"),
+        ([Probe(0, 3.0)], "not checked", "suspended"),
+        ([Probe(at, 3.0) for at in (0, 4, 8)], "unhealthy", "overloaded"),
     ],
 )
 def test_the_loop_is_judged_by_long_and_by_repeated_stalls(probes, status, detail):

@@ -3,7 +3,9 @@
 import json
 from itertools import permutations
 
-from kube.health.ledger import Ledger, WaitTracker
+import pytest
+
+from kube.health.ledger import Ledger, Recurrence, WaitTracker
 
 
 def test_a_part_without_evidence_keeps_the_result_from_being_healthy():
@@ -24,6 +26,7 @@ def test_the_worst_evidence_decides_in_any_order():
         check = {"area": "host", "name": "disk", "status": "unhealthy", "detail": "seen unhealthy"}
         assert json.loads(json.dumps(ledger.summarize().to_dict())) == {
             "status": "unhealthy",
+            "can_serve": True,
             "checks": [check],
         }
 
@@ -36,3 +39,29 @@ def test_a_wait_grows_only_while_the_same_item_waits():
             (waits.measure("fast", done=3 * now, waiting=3), waits.measure("slow", done=now, waiting=3))
         )
     assert seen == [(0, 0), (0, 1), (0, 2), (0, 0), (0, 1)]
+
+
+@pytest.mark.parametrize(
+    ("failures", "now", "is_ongoing"),
+    [
+        ([0], 1, False),
+        ([0, 0.1, 0.2, 0.3], 1, False),
+        ([0, 4, 8], 17, True),
+        ([0, 4, 8], 19, False),
+        ([0, 90, 180], 269, True),
+        ([0, 90, 180], 280, False),
+        ([0, 10, 30], 69, True),
+        ([0, 1000, 2000], 2001, False),
+    ],
+    ids=["once", "burst", "steady", "repaired", "slow", "slow repaired", "backoff", "unrelated"],
+)
+def test_a_failure_is_ongoing_until_its_next_repetition_is_overdue(failures, now, is_ongoing):
+    assert Recurrence(failures).is_ongoing(now) == is_ongoing
+
+
+def test_a_symptom_is_unhealthy_only_without_another_cause():
+    ledger = Ledger()
+    ledger.open_entry("log", "symptom").record_failure("writes fail", is_current=True, is_symptom=True)
+    assert str(ledger.summarize()) == "[unhealthy] symptom: writes fail"
+    ledger.open_entry("store", "cause").record("unhealthy", "no quorum")
+    assert str(ledger.summarize()) == "[unhealthy] cause: no quorum\n[not checked] symptom: writes fail"

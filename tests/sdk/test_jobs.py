@@ -111,9 +111,12 @@ async def test_a_coroutine_that_expects_its_own_process_gets_a_hint():
             await asyncio.open_connection("api", 80, flags=socket.AI_NUMERICHOST)
         if pod.name == "variable":
             return int(os.getenv("SHOP_LIMIT"))
+        if pod.name == "local":
+            SHOP_LIMIT = pod.environment["SHOP_LIMIT"]  # noqa: N806  # named like the variable
+            return int(SHOP_LIMIT)
         return int(pod.environment["SHOP_LIMIT"])
 
-    hints = {"name": "`await pod.address", "variable": "Read pod.environment", "other": None}
+    hints = {"name": "`await pod.address", "variable": "Read pod.environment", "other": None, "local": None}
     pods = [build_pod(name, env=[{"name": "SHOP_LIMIT", "value": "x"}], spec=ONCE) for name in hints]
     async with Cluster(programs={"web": fail}, manifests=pods) as cluster:
         for name, hint in hints.items():

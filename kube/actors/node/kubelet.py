@@ -19,7 +19,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.timers import Timer, TimerScheduler
-from kube.base.logging import Logger
+from kube.base.logging import Logger, Routine
 from kube.base.on_demand import LazyModule
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
@@ -127,7 +127,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
             self._stream.stop()
 
     def on_overflow(self, lost: int) -> None:
-        self.context.log.warning("kubelet fell behind and resumes the watch of its pods", lost=lost)
+        self.context.log.warning(Routine("kubelet fell behind and resumes the watch of its pods"), lost=lost)
         assert self._stream is not None
         self._stream.stop()
         self._stream.start()

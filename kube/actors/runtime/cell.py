@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
-from typing import Any, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior, check_actor_settings, require_setting
@@ -25,9 +25,11 @@ from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import Timer
 from kube.base.errors import format_failure
-from kube.base.logging import USER, Logger, get_logger
+from kube.base.logging import USER, Checked, Logger, get_logger
 
 C = TypeVar("C")
+
+_MAX_CRASH_TIMES: Final = 100
 
 
 class ActorSystemServices(InstanceServices, Protocol):
@@ -67,6 +69,9 @@ class ActorCell:
         self.info = ActorInfo(self.path, type(actor).__name__, self.mailbox.capacity)
         self.reported: tuple[int, float, int] | None = None
         """The handled messages, busy seconds and waiting work at the last report on the control plane."""
+        self.crash_times: tuple[float, ...] = ()
+        self.handled_at_crash = 0
+        """The value of `info.handled` at the last crash."""
         self.ref: Ref[Any] = Ref(self.mailbox, self._stopped)
         self._attach_actor(actor)
 
@@ -161,13 +166,15 @@ class ActorCell:
         """Reports a failure of the current instance to the supervisor."""
         if not self.child.is_active:
             if not isinstance(error, UnrecoverableError):
-                self.log.warning("actor failed again while it stopped", exc_info=error, **where)
+                self.log.warning(Checked("actor failed again while it stopped"), exc_info=error, **where)
             return
         self.info.last_failure = format_failure(error)
         self.info.failed_at = self.system.clock.monotonic()
+        self.crash_times = (*self.crash_times[1 - _MAX_CRASH_TIMES :], self.info.failed_at)
+        self.handled_at_crash = self.info.handled
         self._supervisor.execute(self._core.on_failed(self.child, error))
         if not self.child.is_awaited:
-            self.log_failure("actor failed", error, **where)
+            self.log_failure(Checked("actor failed"), error, **where)
 
     def log_failure(self, event: str, error: BaseException, **where: str) -> None:
         is_during_cluster_stop = isinstance(error, ActorStoppedError) and not is_host_code(self.actor)
@@ -289,7 +296,7 @@ class Supervisor:
         except asyncio.CancelledError:
             cell.stop()
             if cell.child.is_awaited and cell.child.failure is not None:
-                cell.log_failure("actor failed", cell.child.failure)
+                cell.log_failure(Checked("actor failed"), cell.child.failure)
             # The caller may want to use the name again. A parent that ends waits for its children later.
             if self._parent is None or self._parent.is_active:
                 await cell.ref.wait_stopped()

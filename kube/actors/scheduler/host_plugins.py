@@ -14,7 +14,7 @@ import numpy as np
 from kube.base.callbacks import call_host_function
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.logging import USER, get_logger
-from kube.health.evidence import register_part
+from kube.health.evidence import read_time, register_part
 from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Ledger
 from kube.health.locations import describe_error, describe_wait
 from kube.scheduler.config.load import to_plugin_factory
@@ -35,7 +35,7 @@ class _GuardedPlugin:
 
     def __init__(self, plugin: Any) -> None:
         self._plugin = plugin
-        self._errors: dict[str, str] = {}
+        self._errors: dict[str, tuple[str, float]] = {}
         """The error of each method's last call, or ""."""
         self._running: dict[object, tuple[str, float]] = {}
 
@@ -77,14 +77,12 @@ class _GuardedPlugin:
             return
         if not self._errors:
             register_part(self, None)
-        self._errors[name] = error
+        self._errors[name] = error, read_time(self) if error else 0.0
 
     def check_health(self, ledger: Ledger) -> None:
         entry = ledger.open_entry("your code", f"scheduler plugin {self.name}")
-        for name, error in self._errors.items():
-            entry.record_outcome(
-                error and f"{name} failed: {error}", "the last call of each method succeeded"
-            )
+        for name, (error, failed_at) in self._errors.items():
+            entry.record_last_call(error and f"{name} failed: {error}", read_time(self) - failed_at)
         for name, since in islice(self._running.values(), 1):
             if (seconds := asyncio.get_running_loop().time() - since) >= GRACE_SECONDS:
                 entry.record_trouble(describe_wait(name, None, seconds), seconds, HUNG_SECONDS)

@@ -157,6 +157,10 @@ class Resource(Struct, frozen=True, kw_only=True):
         return hash_storage_version(*self.storage_gvk) if self.stored else ""
 
     @property
+    def discovery_kind(self) -> str:
+        return self.kind
+
+    @property
     def discovery_verbs(self) -> tuple[str, ...]:
         """The verbs listed in discovery. The server may accept a few more."""
         return self.verbs

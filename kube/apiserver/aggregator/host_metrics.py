@@ -35,7 +35,10 @@ class ExternalMetricsRest:
     def iter_resources(self) -> Iterator[ResourceHandlers]:
         """In this API, each metric is a resource."""
         for name in self._functions:
-            yield ResourceHandlers(resource=replace(EXTERNAL_METRICS, plural=name, place=name), rest=self)
+            resource = replace(
+                EXTERNAL_METRICS, plural=name, place=name, has_siblings=len(self._functions) > 1
+            )
+            yield ResourceHandlers(resource=resource, rest=self)
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
         resource = ctx.resource
@@ -55,7 +58,7 @@ class ExternalMetricsRest:
         now = time_from_unix_seconds(ctx.now)
         items = [
             ExternalMetricValue(metric_name=name, metric_labels=labels, timestamp=now, value=value)
-            for labels, value in await self._functions[name].read()
+            for labels, value in await self._functions[name].read(ctx.now)
             if selector.matches(labels)
         ]
         return ListResult(entries=[StoredObjectVersion(b"", 0, each) for each in items], resource_version="")

@@ -20,7 +20,7 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.clock import Clock
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import get_logger
+from kube.base.logging import Routine, get_logger
 from kube.store.errors import CompactedError, CorruptError, StoreError
 from kube.store.kv import WatchBatch, WatchStream
 
@@ -226,7 +226,7 @@ class WatchCacheFeeder:
             listed += entries
             self._relist_steps += 1
         if self._corrupt is not None:
-            log.warning("watch cache can read the stored objects again", prefix=self._prefix)
+            log.warning(Routine("watch cache can read the stored objects again"), prefix=self._prefix)
             self._corrupt = None
         self._cache.clear()
         async for batch in iter_batches_with_checkpoints(listed, cost=1):

@@ -5,13 +5,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.terminal import to_printable
 from kube.cluster.health import components, host
 from kube.cluster.health.interface import CheckedCluster
 from kube.cluster.health.objects import ObjectChecker
 from kube.cluster.health.store import check_store
 from kube.health.blocked_loop import BlockedLoopReporter
 from kube.health.evidence import Evidence
-from kube.health.ledger import Area, Health, Ledger, WaitTracker
+from kube.health.ledger import RECENT_SECONDS, Area, Health, Ledger, WaitTracker
 from kube.health.locations import describe_error
 
 
@@ -29,16 +30,14 @@ class HealthChecker:
         self._cluster = cluster
         self._evidence = evidence
         self._host = None if watcher is None else host.HostChecker(cluster.config, watcher, tasks)
-        self._objects = ObjectChecker(cluster, started_at)
+        self._objects = ObjectChecker(cluster, evidence, started_at)
         self._waits = WaitTracker()
         self.store_delay = 0.0
 
     async def check(self) -> Health:
         cluster, ledger = self._cluster, Ledger()
         if (failure := cluster.system.failure) is not None:  # it comes first, because it explains the others
-            ledger.open_entry("components", "cluster").record(
-                "unhealthy", f"it has stopped: {describe_error(failure)}"
-            )
+            ledger.record_outage("components", "cluster", f"it has stopped: {describe_error(failure)}")
         self._waits.begin_check(asyncio.get_running_loop().time())
         began = cluster.system.stopwatch()
         with _checking(ledger, "store"):
@@ -59,7 +58,7 @@ class HealthChecker:
         with _checking(ledger, "workloads"):
             await self._objects.check(ledger)
         self._evidence.check_log(ledger)
-        return ledger.summarize()
+        return ledger.summarize(lambda text: to_printable(text.encode(errors="backslashreplace")))
 
     def _check_configured_functions(self, ledger: Ledger) -> None:
         for name in self._cluster.config.scheduler_plugins:
@@ -68,7 +67,9 @@ class HealthChecker:
         for name, function in self._cluster.api.metric_functions.items():
             entry = ledger.open_entry("your code", f"external metric {name}")
             if function.calls:
-                entry.record_outcome(function.last_error, "its last call succeeded")
+                entry.record_last_call(
+                    function.last_error, self._cluster.system.clock.now() - function.called_at, RECENT_SECONDS
+                )
             else:
                 entry.record("not checked", "it has not been called yet")
 

@@ -1,6 +1,6 @@
 """Checks the actors of the cluster and of its host program, and the watches that feed them."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from kube.actors.controller import ControllerActor
@@ -11,19 +11,24 @@ from kube.actors.runtime.system import ActorSystem, walk_subtrees
 from kube.apiserver.backend.watch import OpenWatch
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.cluster.health.interface import CheckedCluster
+from kube.cluster.health.rules import WORKLOAD_KINDS
 from kube.dashboard.control_plane.sockets import SocketBacklog, sample_backlogs
 from kube.health.ledger import (
     BACKLOG_SECONDS,
     HUNG_SECONDS,
     RECENT_SECONDS,
+    RECOVERY_SECONDS,
     Entry,
     Ledger,
+    Recurrence,
     WaitTracker,
 )
 from kube.health.locations import describe_wait
 
 _CELL_COST_MICROSECONDS: Final = 5
 _LISTED_IN_OTHER_AREAS: Final = ("kubelet-", "store-")
+_WORKLOAD_KINDS: Final = {kind.lower(): kind for kind in WORKLOAD_KINDS}
+"""By the name of their controller, whose failures are judged with the workload that they concern."""
 _RUNS: Final = "it runs, and keeps up with its work"
 
 
@@ -33,13 +38,15 @@ async def check_components(cluster: CheckedCluster, waits: WaitTracker, ledger: 
     expected = {"api-server": True, "scheduler": config.scheduler, "controller-manager": config.controllers}
     for name, is_expected in expected.items():
         if is_expected and name not in cells and f"{name}-election" not in cells:
-            ledger.open_entry("components", name).record("unhealthy", "it is stopped")
+            ledger.record_outage("components", name, "it is stopped")
     async for batch in iter_batches_with_checkpoints(
         list(walk_subtrees(cells.values())), _CELL_COST_MICROSECONDS
     ):
         for cell in batch:
             entry = _judge_actor(cell, waits)
             top = cell.path.split("/")[1]
+            if top.removesuffix("-election") in expected and cell.state is not ActorState.RUNNING:
+                ledger.can_serve &= entry.status != "unhealthy"
             if entry.status != "healthy":
                 ledger.entries["components", cell.path[1:]] = entry
             elif cell.path[1:] == top and not top.startswith(_LISTED_IN_OTHER_AREAS):
@@ -55,18 +62,49 @@ async def check_application_actors(system: ActorSystem, waits: WaitTracker, ledg
     async for batch in iter_batches_with_checkpoints(cells, _CELL_COST_MICROSECONDS):
         for cell in batch:
             ledger.entries["your code", f"actor {cell.path[1:]}"] = _judge_actor(cell, waits)
+    for path, reason in system.given_up.items():
+        if system.lookup(path) is None:
+            ledger.open_entry("your code", f"actor {path[1:]}").record("unhealthy", reason)
     for info in system.abandoned:
-        # A parent that lives on has dealt with the end of its child.
-        is_settled = info.path.count("/") > 1 and system.clock.monotonic() - info.failed_at >= RECENT_SECONDS
-        if not is_settled and system.lookup(info.path) is None:
-            detail = f"it was stopped after {info.restarts} restarts: {info.last_failure}"
-            ledger.open_entry("your code", f"actor {info.path[1:]}").record("unhealthy", detail)
+        # A caller or a parent has dealt with the others.
+        age = system.clock.monotonic() - info.failed_at
+        if age < RECENT_SECONDS and system.lookup(info.path) is None:
+            detail = f"it has ended after a failure: {info.last_failure}"
+            ledger.open_entry("your code", f"actor {info.path[1:]}").record("not checked", detail)
+
+
+def iter_workload_failures(system: ActorSystem) -> Iterator[tuple[str, str, str]]:
+    """Yields the kind, the key and the last error of each workload that its built-in controller fails for."""
+    managers = (
+        cell for name, cell in system.components.cells.items() if name.startswith("controller-manager")
+    )
+    for cell in walk_subtrees(managers):
+        if isinstance(cell.actor, ControllerActor) and (kind := _get_workload_kind(cell)):
+            yield from ((kind, key, error) for key, error in cell.actor.list_failures().items())
+
+
+def _get_workload_kind(cell: ActorCell) -> str | None:
+    return _WORKLOAD_KINDS.get(cell.child.name) if cell.path.startswith("/controller-manager") else None
+
+
+def _judge_crashes(cell: ActorCell, entry: Entry) -> None:
+    crashes = Recurrence(cell.crash_times)
+    now, info = cell.system.clock.monotonic(), cell.info
+    detail = f"it has crashed (restarts: {info.restarts}): {info.last_failure}"
+    if info.handled > cell.handled_at_crash:
+        is_recent = now - crashes.last_at < RECOVERY_SECONDS
+    else:
+        is_recent = now - crashes.last_at < RECENT_SECONDS
+    if is_recent or crashes.is_ongoing(now):
+        entry.record_failure(detail, is_current=crashes.is_ongoing(now))
+    else:
+        entry.notes.append(f"{detail} ({now - crashes.last_at:.0f} s ago)")
 
 
 def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
     entry, info = Entry(), cell.refresh_info()
-    if info.last_failure and cell.system.clock.monotonic() - info.failed_at < RECENT_SECONDS:
-        entry.record("unhealthy", f"it has crashed (restarts: {info.restarts}): {info.last_failure}")
+    if cell.crash_times:
+        _judge_crashes(cell, entry)
     if cell.state is not ActorState.RUNNING:
         seconds = waits.measure((cell.instance, cell.state), done=0, waiting=1)
         hook = cell.instance.running_hook
@@ -77,7 +115,7 @@ def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
         )
         entry.record_trouble(detail, seconds, HUNG_SECONDS)
     elif isinstance(cell.actor, ControllerActor):
-        cell.actor.judge_queue(entry)
+        cell.actor.judge_queue(entry, with_failures=_get_workload_kind(cell) is None)
         cell.actor.judge_workers(entry)
     else:
         entry.record("healthy", _RUNS)

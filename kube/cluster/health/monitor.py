@@ -26,6 +26,10 @@ else:
 
 _STALLS_BEFORE_WATCHING: Final = 2
 """A single stall is usually an import or a debugger, which is no reason to start a thread."""
+_CANCELLED: Final = (
+    "the application has cancelled its tasks, as a loop over asyncio.all_tasks() does. "
+    "Cancel only your own tasks, and restart the cluster"
+)
 
 
 class HealthMonitor:
@@ -37,6 +41,8 @@ class HealthMonitor:
         self._running: asyncio.Task[Health] | None = None
         self._checker: checker.HealthChecker | None = None
         self._watcher: BlockedLoopReporter | None = None
+        self._sentinel: asyncio.Task[bool] | None = None
+        """Ends only if the application cancels all tasks. Actors then seem to run, but get no more events."""
         self._stalls = 0
         self._clock = clock
 
@@ -44,6 +50,7 @@ class HealthMonitor:
         """Call this when the cluster has started."""
         self._cluster = cluster
         self.evidence.has_started = True
+        self._sentinel = self._tasks.start(asyncio.Event().wait(), name="sentinel")
         cluster.system.logs_unawaited_failure = True
         self._clock.on_stall = partial(self._count_stall, cluster)
         if cluster.config.name is not None:
@@ -79,6 +86,8 @@ class HealthMonitor:
         """Concurrent callers share one check, and a caller's timeout does not end it."""
         if self._tasks.closed:
             return build_failed_health()
+        if self._sentinel is not None and self._sentinel.done():
+            return build_failed_health(_CANCELLED)
         if self._running is None or self._running.done():
             self._running = self._tasks.start(self._check(), name="check")
         task = self._running
@@ -112,4 +121,4 @@ class HealthMonitor:
 
 
 def build_failed_health(reason: str = "it is not running") -> Health:
-    return Health("unhealthy", (HealthCheck("components", "cluster", "unhealthy", reason),))
+    return Health("unhealthy", (HealthCheck("components", "cluster", "unhealthy", reason),), can_serve=False)

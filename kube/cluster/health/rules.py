@@ -1,18 +1,34 @@
 """Judges pods, workloads, nodes and other objects by their status. ``now`` is always a Unix timestamp."""
 
 from collections.abc import Iterator, Sequence
+from math import inf
 from typing import Any, Final, NamedTuple
 
 from msgspec import to_builtins
 
-from kube.api.helpers.pods import is_pod_ready
-from kube.api.readiness import HEALTH_CONDITIONS, is_ready
+from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
+from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
+from kube.api.helpers.resources import pod_requests, to_amounts
+from kube.api.helpers.taints import find_untolerated_taint
+from kube.api.readiness import HEALTH_CONDITIONS, ROLLOUT_KINDS, is_ready
 from kube.api.types.coordination_v1 import Lease
-from kube.api.types.core_v1 import ContainerStateTerminated, Node, Pod
-from kube.apimachinery.meta.accessor import controller_of, find_condition
+from kube.api.types.core_v1 import ContainerStatus, Node, Pod
+from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
-from kube.health.ledger import BACKLOG_SECONDS, HUNG_SECONDS, RECENT_SECONDS, START_SECONDS, Entry, Status
+from kube.health.ledger import (
+    BACKLOG_SECONDS,
+    DEADLINE_SECONDS,
+    HUNG_SECONDS,
+    RECENT_SECONDS,
+    RECOVERY_SECONDS,
+    START_SECONDS,
+    Entry,
+    Status,
+)
 
+WORKLOAD_KINDS: Final = (*ROLLOUT_KINDS, "Job", "CronJob")
+JOB_ATTEMPTS: Final = 3
+"""A Job is meant to be retried, so it keeps failing only after this many failures."""
 _STARTING_REASONS: Final = ("", "ContainerCreating", "PodInitializing")
 _MUST_BE_TRUE: Final = (*HEALTH_CONDITIONS, "AbleToScale", "ScalingActive", "Progressing")
 _MUST_BE_FALSE: Final = (
@@ -33,62 +49,111 @@ class Trouble(NamedTuple):
     detail: str
     seconds: float = 0.0
     limit: float = 0.0
+    is_symptom: bool = False
 
 
 def measure_age(timestamp: Any, now: float) -> float:
     return max(0.0, now - to_seconds(timestamp)) if timestamp else 0.0
 
 
-def find_pod_trouble(pod: Pod, now: float, started_at: float) -> Trouble | None:
+def find_container_trouble(pod: Pod, now: float, started_at: float) -> Trouble | None:
     """``started_at`` is the cluster's start, which restarts the containers of its previous run."""
-    status = pod.status
-    if pod.metadata.deletion_timestamp:
-        return find_stuck_deletion(pod, now)
-    if status.phase == "Failed":  # a controller replaces the pod, or fails itself
-        return None if controller_of(pod.metadata) else Trouble("it has failed")
-    if status.phase == "Succeeded":
+    troubles = []
+    for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        is_retried = pod.spec.restart_policy == "OnFailure" and each.restart_count + 1 < JOB_ATTEMPTS
+        waiting = each.state.waiting
+        if waiting is not None and waiting.reason not in _STARTING_REASONS:
+            limit = inf if is_retried and waiting.reason == "CrashLoopBackOff" else 0.0
+            troubles.append(Trouble(f"the container {each.name} is in {waiting.reason}", limit=limit))
+        elif trouble := _find_restart(each, now, started_at):
+            troubles.append(trouble._replace(limit=inf) if is_retried else trouble)
+    return min(troubles, key=lambda each: each.limit, default=None)
+
+
+def _find_restart(status: ContainerStatus, now: float, started_at: float) -> Trouble | None:
+    """A container that has exited repeatedly keeps failing until it has outlived its previous run."""
+    end, state = status.last_state.terminated, status.state
+    if end is None or not (end.started_at and end.finished_at) or end.reason == "ContainerStatusUnknown":
         return None
-    for each in (*status.init_container_statuses, *status.container_statuses):
-        if each.state.waiting is not None and each.state.waiting.reason not in _STARTING_REASONS:
-            return Trouble(f"the container {each.name} is in {each.state.waiting.reason}")
-        end = each.last_state.terminated
-        if end is not None and _is_recent_exit(end, now, started_at):
-            return Trouble(f"the container {each.name} has restarted after the exit code {end.exit_code}")
-    if is_pod_ready(pod):
+    if to_seconds(end.started_at) < int(started_at) or (state.terminated and not state.terminated.exit_code):
         return None
-    ready = find_condition(status.conditions, "Ready")
-    seconds = measure_age((ready and ready.last_transition_time) or pod.metadata.creation_timestamp, now)
-    return Trouble(
-        "it is not ready", min(seconds, now - started_at), _compute_start_allowance(pod, now, seconds)
-    )
+    lifetime = to_seconds(end.finished_at) - to_seconds(end.started_at)
+    uptime = measure_age(state.running.started_at, now) if state.running else 0.0
+    detail = f"the container {status.name} has restarted after the exit code {end.exit_code}"
+    if status.restart_count > 1 and lifetime < DEADLINE_SECONDS and uptime < lifetime + RECOVERY_SECONDS:
+        return Trouble(detail)
+    return Trouble(detail, limit=inf) if uptime < RECOVERY_SECONDS else None
 
 
-def _is_recent_exit(end: ContainerStateTerminated, now: float, started_at: float) -> bool:
-    if not (end.started_at and end.finished_at) or end.reason == "ContainerStatusUnknown":
-        return False
-    return (
-        to_seconds(end.started_at) >= int(started_at) and measure_age(end.finished_at, now) < RECENT_SECONDS
-    )
+def measure_readiness_age(pod: Pod, now: float) -> float:
+    """Returns for how long a pod has been ready, or not ready."""
+    ready = find_condition(pod.status.conditions, "Ready")
+    return measure_age((ready and ready.last_transition_time) or pod.metadata.creation_timestamp, now)
 
 
-def _compute_start_allowance(pod: Pod, now: float, unready_seconds: float) -> float:
+def has_lost_readiness(pod: Pod, now: float) -> bool:
+    """Returns whether the running containers of a pod that is not ready have been ready before."""
+    initialized = find_condition(pod.status.conditions, "Initialized")
     starts = [each.state.running.started_at for each in pod.status.container_statuses if each.state.running]
-    if not starts:
-        return START_SECONDS
-    if all(measure_age(each, now) > unready_seconds + START_SECONDS for each in starts):
-        return 0.0  # these containers have been ready before; the margin allows for a late first status
-    delays = []
-    for container in pod.spec.containers:
-        delay = 0
-        if (probe := container.startup_probe) is not None:
-            delay += probe.initial_delay_seconds + probe.period_seconds * probe.failure_threshold
-        if (probe := container.readiness_probe) is not None:
-            delay += probe.initial_delay_seconds + probe.period_seconds * (probe.success_threshold - 1)
-        delays.append(delay)
-    return START_SECONDS + max(delays)
+    if initialized is None or not starts:
+        return False
+    # The first status sets both conditions. Timestamps have whole seconds, so one second proves nothing.
+    seconds = measure_readiness_age(pod, now)
+    return all(measure_age(each, now) > seconds + 1 for each in (*starts, initialized.last_transition_time))
 
 
-def find_stuck_deletion(obj: Any, now: float) -> Trouble | None:
+def compute_start_deadline(pod: Pod, workload: Any) -> float:
+    if workload.kind == "Deployment":
+        return float(workload.spec.progress_deadline_seconds or DEADLINE_SECONDS)
+    if pod.spec.restart_policy != "Always":
+        return inf  # it is meant to end, and Kubernetes enforces its activeDeadlineSeconds
+    probes = [
+        probe for each in pod.spec.containers for probe in (each.startup_probe, each.readiness_probe) if probe
+    ]
+    delays = [each.initial_delay_seconds + each.period_seconds * each.failure_threshold for each in probes]
+    return max(DEADLINE_SECONDS, sum(delays))
+
+
+def will_free_room(pod: Pod, now: float) -> bool:
+    """Returns whether a pod holds resources only for a while, or has just released them."""
+    if is_pod_terminal(pod):
+        # The controller of Jobs backs off for up to a minute before it uses a quota that has become free.
+        return measure_readiness_age(pod, now) < RECENT_SECONDS + START_SECONDS
+    is_ending = pod.spec.restart_policy != "Always" or pod.metadata.deletion_timestamp is not None
+    return is_ending and bool(pod.spec.node_name)
+
+
+def fits_empty_node(pod: Pod, nodes: Sequence[Node]) -> bool:
+    requests = pod_requests(pod)
+    for node in nodes:
+        if find_untolerated_taint(node.spec.taints, pod.spec.tolerations, ("NoSchedule", "NoExecute")):
+            continue
+        allocatable = to_amounts(node.status.allocatable)
+        has_room = all(amount <= allocatable.get(name, 0) for name, amount in requests.items())
+        if has_room and matches_node_selector_and_affinity(pod.spec, node):
+            return True
+    return False
+
+
+def iter_required_objects(pod: Pod) -> Iterator[tuple[str, str]]:
+    """Yields the kind and the name of each object without which a volume can't be mounted."""
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    mounted = {mount.name for each in containers for mount in each.volume_mounts}
+    for volume in pod.spec.volumes:
+        if volume.name not in mounted:
+            continue
+        if volume.persistent_volume_claim is not None:
+            yield "PersistentVolumeClaim", volume.persistent_volume_claim.claim_name
+        if volume.secret is not None and not volume.secret.optional:
+            yield "Secret", volume.secret.secret_name
+        if volume.config_map is not None and not volume.config_map.optional:
+            yield "ConfigMap", volume.config_map.name
+        for source in volume.projected.sources if volume.projected else ():
+            if source.secret is not None and not source.secret.optional:
+                yield "Secret", source.secret.name
+
+
+def find_stuck_deletion(obj: Any, now: float, *, has_ending_pods: bool = False) -> Trouble | None:
     """A pod's deletionTimestamp is the end of its grace period. Other objects may have to wait for pods."""
     seconds = measure_age(obj.metadata.deletion_timestamp, now)
     if seconds < BACKLOG_SECONDS:
@@ -96,10 +161,9 @@ def find_stuck_deletion(obj: Any, now: float) -> Trouble | None:
     detail = f"its deletion has been waiting for {seconds:.0f} s"
     if obj.metadata.finalizers:
         detail += f" for the finalizer {', '.join(obj.metadata.finalizers)}"
-    waits_for_pods = (
-        obj.kind in ("Namespace", "PersistentVolumeClaim") or "foregroundDeletion" in obj.metadata.finalizers
-    )
-    return Trouble(detail, seconds, RECENT_SECONDS if waits_for_pods else HUNG_SECONDS)
+    if obj.kind in ("Namespace", "PersistentVolumeClaim") or "foregroundDeletion" in obj.metadata.finalizers:
+        return Trouble(detail, seconds, inf if has_ending_pods else RECENT_SECONDS)
+    return Trouble(detail, seconds, HUNG_SECONDS)
 
 
 def list_conditions(obj: Any) -> list[dict[str, Any]]:
@@ -113,11 +177,17 @@ def list_conditions(obj: Any) -> list[dict[str, Any]]:
     return [each for each in found if isinstance(each, dict)] if isinstance(found, list | tuple) else []
 
 
-def iter_bad_conditions(obj: Any, now: float) -> Iterator[Trouble]:
-    for each in list_conditions(obj):
+def iter_bad_conditions(obj: Any, now: float, *, is_starting: bool = False) -> Iterator[Trouble]:
+    """``is_starting`` says that the object waits for pods that are still within their deadline."""
+    conditions = list_conditions(obj)
+    is_starting |= obj.kind != "Deployment" and any(
+        each.get("type") in ("Progressing", "Reconciling") and each.get("status") == "True"
+        for each in conditions
+    )
+    for each in conditions:
         kind, status = each.get("type"), each.get("status")
-        if kind == "Progressing" and obj.kind != "Deployment":
-            continue  # for many operators, False means that the work is done
+        if kind == "Progressing" and (obj.kind, status) != ("Deployment", "False"):
+            continue  # Unknown means paused, and for many operators False means that the work is done
         if (kind, obj.kind) == ("Available", "Deployment") or each.get("reason") == "ScalingDisabled":
             continue  # the pods are judged instead
         is_failure = kind in _MUST_BE_FALSE and status == "True"
@@ -128,9 +198,16 @@ def iter_bad_conditions(obj: Any, now: float) -> Iterator[Trouble]:
                 seconds = measure_age(each.get("lastTransitionTime") or obj.metadata.creation_timestamp, now)
             except (TypeError, ValueError):
                 seconds = measure_age(obj.metadata.creation_timestamp, now)
-            # An autoscaler has no metrics for new pods until its next passes.
-            limit = RECENT_SECONDS if each.get("reason") == "FailedGetResourceMetric" else START_SECONDS
-            yield Trouble(detail, seconds, 0.0 if kind == "Failed" else limit)
+            limit = START_SECONDS
+            if kind in ("Failed", "Progressing"):
+                limit = 0.0
+            elif obj.kind == "Deployment" and 0 < obj.status.updated_replicas < obj.status.replicas:
+                limit = inf  # a quota may refuse the surge of a rollout, which has its own deadline
+            elif is_starting and not is_failure:
+                limit = DEADLINE_SECONDS
+            elif each.get("reason") == "FailedGetResourceMetric":
+                limit = RECENT_SECONDS  # an autoscaler has no metrics for new pods until its next passes
+            yield Trouble(detail, seconds, limit)
 
 
 def judge_rollout(
@@ -173,4 +250,4 @@ def iter_node_troubles(node: Node, lease: Lease | None, now: float, started_at: 
         # A kubelet renews its Lease four times in its duration. The Node stays Ready for much longer.
         seconds = min(measure_age(lease.spec.renew_time, now), now - started_at)
         if seconds > lease.spec.lease_duration_seconds / 2:
-            yield Trouble(f"its kubelet has sent no heartbeat for {seconds:.0f} s")
+            yield Trouble(f"its kubelet has sent no heartbeat for {seconds:.0f} s", is_symptom=True)

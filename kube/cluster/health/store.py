@@ -30,6 +30,7 @@ async def check_store(system: ActorSystem, store: Store, waits: WaitTracker, led
     else:
         await _check_read(store, entry)
         ledger.open_entry("store", "store members").record("not checked", "this store does not describe them")
+    ledger.can_serve &= entry.status != "unhealthy"
 
 
 async def _check_read(store: Store, entry: Entry) -> int:
@@ -55,15 +56,22 @@ async def _check_local_store(store: LocalStore, entry: Entry, ledger: Ledger) ->
         entry.record("unhealthy", "no quorum")
     else:
         await _check_read(store, entry)
+    failed_disks = 0
     for replica in replicas:
         member = ledger.open_entry("store", f"store member {replica.id}")
         role = "it is the leader" if replica.id == store.front.leader else "it runs, and has a leader"
-        member.record_outcome(check_member(store.front, replica), role)
+        if problem := check_member(store.front, replica):
+            # A member that runs lacks a leader or has an alarm only because the whole store does.
+            member.record_failure(problem, is_current=True, is_symptom=replica.member is not None)
+        else:
+            member.record("healthy", role)
         # A storage in memory has neither attribute.
         if getattr(replica.storage, "is_disk_full", False):
             member.record("unhealthy", "its disk is full, so only reads and deletions are served")
         if error := getattr(replica.storage, "failed", None):
             member.record("unhealthy", f"its disk has failed: {error}")
+        failed_disks += replica.member is not None and member.status == "unhealthy"
+    ledger.can_serve &= running - failed_disks > len(replicas) // 2
 
 
 async def _check_etcd(etcd: "Etcd3Store", entry: Entry, ledger: Ledger) -> None:

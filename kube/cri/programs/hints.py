@@ -5,6 +5,8 @@ import re
 import socket
 from collections.abc import Iterable, Iterator
 
+_READS_VARIABLE = re.compile(r"environ|getenv|^ +\| \S")
+"""Also matches an exception within a group, which is indented."""
 _OR_PROCESS = "or give the rule module:name, which runs each container as a process"
 
 
@@ -15,8 +17,12 @@ def explain_failure(error: BaseException, traceback: str, variables: Iterable[st
             "Hint: a coroutine uses the host's DNS, which has no Services. "
             f"Connect to `await pod.address(NAME, PORT)`, {_OR_PROCESS}."
         )
+    # A traceback also quotes source lines, in which a local variable may have the same name.
+    lines = [
+        each for each in traceback.splitlines() if not each.startswith(" ") or _READS_VARIABLE.search(each)
+    ]
     # pydantic-settings prints the name of a missing variable in lower case, on a line of its own.
-    words = {*re.findall(r"\w+", traceback), *traceback.upper().splitlines()}
+    words = {*re.findall(r"\w+", "\n".join(lines)), *map(str.upper, lines)}
     missing = sorted(words.intersection(variables) - os.environ.keys())
     if missing and "pod.environment" not in traceback:
         yield (

@@ -10,9 +10,10 @@ from typing import Final
 
 from kube.base.cache import LruCache
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import USER, get_logger, notify_warning_listeners
+from kube.base.logging import USER, Checked, get_logger
 from kube.base.recent_output import RECORDERS
 from kube.base.terminal import BackgroundStderr, to_printable
+from kube.health.evidence import record_traceback
 
 _TRACEBACK: Final = b"Traceback (most recent call last):"
 _TRACEBACK_SECONDS: Final = 0.3
@@ -34,14 +35,13 @@ class ProgramOutput:
 
     def report_failure(self, key: object, message: str) -> None:
         """Logs a failure, unless one with an equal key was logged recently, or too many others were."""
-        notify_warning_listeners(message, {})  # for the cluster's health, repetitions count too
         now = asyncio.get_running_loop().time()
         if now < (self._reported.get(key) or -inf) or now - self._report_times[0] < 60:
             return
         self._reported[key] = now + _REPEAT_SECONDS
         self._report_times.append(now)
         what = "Further failures in this minute" if now - self._report_times[0] < 60 else "Repetitions"
-        self._log(get_logger(USER).error, f"{message}\n{what} are only in the pods' logs.")
+        self._log(get_logger(USER).error, Checked(f"{message}\n{what} are only in the pods' logs."))
 
     def warn_once(self, key: object, message: str) -> None:
         if self._reported.get(key) is None:
@@ -68,6 +68,7 @@ class ContainerOutput:
     def __init__(self, output: ProgramOutput, namespace: str, pod: str, container: str, image: str) -> None:
         self._output = output
         self._label = f"{namespace}/{pod}/{container}".removeprefix("default/")
+        self._pod = namespace, pod
         self._workload = namespace, container, image
         self._tail: deque[bytes] = deque(maxlen=_REPORTED_LINES)
         self._traceback: deque[bytes] = deque(maxlen=_REPORTED_LINES)
@@ -96,6 +97,7 @@ class ContainerOutput:
 
     def _report_traceback(self) -> None:
         self._timer = None
+        record_traceback(*self._pod, self._traceback[-1].decode(errors="replace").strip())
         self._report("has raised an exception", self._traceback)
         self._traceback.clear()
 

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.logging import get_logger
+from kube.base.logging import Checked, get_logger
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.endpoints import Endpoint, EndpointPool
 from kube.etcd.client.errors import (
@@ -231,13 +231,15 @@ class EtcdClient:
         if isinstance(error, UnreachableError):
             if self._connected:
                 self._connected = False
-                log.warning("etcd cannot be reached", endpoints=self.endpoints.addresses, error=error.detail)
+                log.warning(
+                    Checked("etcd cannot be reached"), endpoints=self.endpoints.addresses, error=error.detail
+                )
             return UnreachableError(self.endpoints.addresses, error.detail)
         return error
 
     def _mark_reachable(self) -> None:
         if self._connected is False:
-            log.warning("etcd can be reached again", endpoints=self.endpoints.addresses)
+            log.warning(Checked("etcd can be reached again"), endpoints=self.endpoints.addresses)
         self._connected = True
 
     def per_endpoint_timeout(self) -> float:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
-from kube.base.logging import get_logger
+from kube.base.logging import Routine, get_logger
 from kube.base.process.child import Process
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script
@@ -67,7 +67,9 @@ class NftablesProxier:
             try:
                 await self._run_nft_script(differences(self._name, applied, self._ruleset.table))
             except ProxierError as error:
-                _LOG.warning("nftables rejected an update, replacing the whole table", error=str(error))
+                _LOG.warning(
+                    Routine("nftables rejected an update, replacing the whole table"), error=str(error)
+                )
                 applied = None
         if applied is None:
             await self._run_nft_script(replace_table_script(self._name, self._ruleset.table))

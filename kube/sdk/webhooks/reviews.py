@@ -14,7 +14,7 @@ from kube.apimachinery.json.text import parse_json
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.host_tasks import HostTaskOwner, call_async_host_function, stop_host_tasks
 from kube.base.concurrency.tasks import wait_for_task
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Checked, get_logger
 from kube.client.classes import codec
 from kube.client.classes.merge import merge_changes
 from kube.client.classes.unchecked import UncheckedDecoder
@@ -87,7 +87,7 @@ class Reviewer:
             if not task.done() and not self._tasks.closed:
                 # The API server's timeout may come just before this one. An impatient client proves nothing.
                 if task.get_loop().time() - began >= 0.9 * seconds:
-                    self._last_calls[id(route)].error = describe_wait("its last call", task, seconds)
+                    self._last_calls[id(route)].record(describe_wait("its last call", task, seconds))
                 self._tasks.start(stop_host_tasks([task]), name="stop")
         if not task.done() or task.cancelled():
             return 500, b"the function was cancelled, or did not return in time"
@@ -106,13 +106,13 @@ class Reviewer:
         try:
             if isinstance(hook, Conversion):
                 converted = await call_async_host_function(_convert_objects, hook, request)
-                last_call.error = ""
+                last_call.record("")
                 return converted
             response = await call_async_host_function(self._admit, route, hook, request, warnings)
-            last_call.error = ""
+            last_call.record("")
         except Exception as error:  # noqa: BLE001  # any failure rejects this request
             is_verdict = isinstance(hook, Admission) and _is_verdict(error)
-            last_call.error = "" if is_verdict else describe_error(error)
+            last_call.record("" if is_verdict else describe_error(error))
             status = _report_failure(path, error)
             if isinstance(hook, Conversion):
                 return {"result": status}
@@ -202,7 +202,7 @@ def _report_failure(path: str, error: Exception) -> Tree:
         return status
     message = str(error)
     if not _is_verdict(error):
-        _LOG.error("webhook failed", webhook=path[1:], exc_info=error)
+        _LOG.error(Checked("webhook failed"), webhook=path[1:], exc_info=error)
         message = f"{type(error).__name__}: {message}".removesuffix(": ")
     return {"status": "Failure", "code": 403, "reason": "Forbidden", "message": message}
 

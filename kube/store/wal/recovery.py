@@ -10,7 +10,7 @@ from itertools import pairwise
 
 from msgspec import Struct
 
-from kube.base.logging import USER, get_logger
+from kube.base.logging import USER, Routine, get_logger
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
 from kube.store.raft.storage import MemoryStorage
@@ -243,8 +243,10 @@ def _check_segment_tail_integrity(
     )
     if torn:
         _log.warning(
-            "discarded an incomplete record at the end of the log; no client had been told that it was "
-            "written",
+            Routine(
+                "discarded an incomplete record at the end of the log; no client had been told that it was "
+                "written"
+            ),
             file=name,
             offset=segment.end,
             bytes=torn,

@@ -72,7 +72,8 @@ def test_every_kind_of_callback_shows_when_it_raises_or_hangs(name, way):
 
     checks = run(main())
     if way == "keyerror":
-        assert any(each.status == "unhealthy" and "planted" in each.detail for each in checks), checks
+        # A function that fails once, and is not called again, is a past event.
+        assert any(each.status != "healthy" and "planted" in each.detail for each in checks), checks
     else:
         signs = ("not return", "has no probe", "in time", "within")
         assert any(each.status != "healthy" and sign in each.detail for each in checks for sign in signs), (
@@ -156,7 +157,7 @@ async def test_a_controller_counts_only_for_its_own_cluster_and_keeps_its_last_e
 
 
 @on_virtual_time
-async def test_a_busy_actor_is_unhealthy_only_if_messages_wait():
+async def test_a_busy_actor_is_unhealthy_only_if_messages_wait_and_its_backlog_does_not_shrink():
     class Mailer(Actor):
         async def receive(self, _):
             await asyncio.sleep(2)
@@ -168,7 +169,10 @@ async def test_a_busy_actor_is_unhealthy_only_if_messages_wait():
             assert str(await observe(cluster, 1.999)) == "healthy"
         for _ in range(10):
             mailer.tell(None)
-        assert "[unhealthy] actor mailer: messages wait" in str(await observe(cluster, 11))
+        assert "[not checked] actor mailer: messages wait" in str(await observe(cluster, 11))
+        for _ in range(10):
+            mailer.tell(None)
+        assert "[unhealthy] actor mailer: messages wait" in str(await observe(cluster, 2))
 
 
 @on_virtual_time
@@ -237,7 +241,7 @@ async def test_controllers_that_fight_over_a_field_are_named_until_they_stop(riv
         assert f"{expected} metadata.labels.colour" in text
         assert "Secret b" in text
         assert "crimson" not in text
-        assert "Secret" not in str(await observe(cluster, 61))
+        assert "Secret" not in str(await observe(cluster, 11))
 
 
 @pytest.mark.parametrize(("writes", "status"), [(3, "healthy"), (5, "not checked")])
@@ -275,6 +279,7 @@ async def test_a_workload_on_a_dead_node_is_not_healthy():
         (check,) = [each for each in (await cluster.health()).checks if each.name == "Deployment web"]
         assert check.status == "not checked"
         assert f"on the unhealthy node {node}" in check.detail
+        assert str(await observe(cluster, 70)).count("[unhealthy]") == 1
 
 
 @on_virtual_time
@@ -282,7 +287,9 @@ async def test_a_store_watch_whose_sink_has_failed_does_not_turn_healthy():
     async with create_cluster() as cluster:
         await cluster.store.watch(b"a", sink=lambda _: 1 / 0)
         await cluster.store.put(b"a", b"")
-        assert "[not checked] logged warning 1: a watch sink failed" in str(await observe(cluster, 120))
+        assert "[not checked] watch of the store: it has stopped: ZeroDivisionError" in str(
+            await observe(cluster, 120)
+        )
 
 
 async def test_a_waiting_pod_and_the_threads_of_a_full_pool_are_located():

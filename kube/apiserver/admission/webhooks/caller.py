@@ -17,7 +17,7 @@ from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
 from kube.apiserver.webhook.errors import InvalidTLSConfigError, OutgoingRequestError, error_from_response
 from kube.base.cache import LruCache
 from kube.base.concurrency.offload import offload
-from kube.base.logging import get_logger
+from kube.base.logging import Checked, get_logger
 from kube.health.evidence import LastCall
 
 _LOG: Final = get_logger(__name__)
@@ -73,7 +73,7 @@ class WebhookCaller:
             if hook.webhook.failure_policy != "Ignore":
                 error = CALLING_ERROR
                 raise with_error_source(internal_error(text), "webhook-call") from None
-            _LOG.warning("admission webhook failed and is ignored", webhook=hook.name, error=text)
+            _LOG.warning(Checked("admission webhook failed and is ignored"), webhook=hook.name, error=text)
             self._metrics.record_fail_open(hook.name, self._kind)
             return None
         finally:
@@ -86,8 +86,7 @@ class WebhookCaller:
     def _record_call(self, hook: ConfiguredWebhook, start: float, error: str) -> None:
         if hook.name not in self._last_calls:
             self._last_calls[hook.name] = LastCall(f"webhook {hook.name}", self._clock)
-        self._last_calls[hook.name].error = error
-        self._last_calls[hook.name].seconds = self._clock.monotonic() - start
+        self._last_calls[hook.name].record(error, self._clock.monotonic() - start)
 
     async def _send_review(
         self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest, deadline: float | None
