@@ -47,6 +47,11 @@ class PortPool:
                 self._block_locks.append(lock)
                 self._free.extendleft(range(first + 1, first + _BLOCK_SIZE))
                 return
+        if error := find_bind_error(0):
+            raise OSError(
+                error.errno,
+                f"no socket can listen on {LOOPBACK} ({error.strerror}): check the loopback interface and your security policy",
+            )
         raise OSError(
             errno.EADDRINUSE,
             f"no port from {_BLOCKS.start} to {_BLOCKS.stop} is free: run fewer pods that listen",

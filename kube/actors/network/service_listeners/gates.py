@@ -6,6 +6,7 @@ The kernel completes a handshake before the relay sees it, so the decision has t
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
+from math import inf
 from typing import Final, NamedTuple
 
 from kube.actors.network.route_waits import PROPAGATION_SECONDS
@@ -30,6 +31,8 @@ class _Gate(NamedTuple):
 
     listeners: list[Listener]
     endpoints: tuple[Address, ...]
+    starts_until: float
+    """The loop's time until which a pod behind them may still be starting."""
 
 
 class ListenerGates:
@@ -86,7 +89,10 @@ class ListenerGates:
                 target = key.name, key.port
                 if target not in gates:
                     endpoints = self._view.routes.find_route(*target).endpoints
-                    gates[target] = _Gate([], endpoints or tuple(self._predict_endpoints(*target)))
+                    endpoints = endpoints or tuple(self._predict_endpoints(*target))
+                    gates[target] = _Gate(
+                        [], endpoints, inf if endpoints else self._find_startup_deadline(*target)
+                    )
                 gates[target].listeners.append(listener)
         return list(gates.values())
 
@@ -98,6 +104,15 @@ class ListenerGates:
             target = self._view.find_target_port(name, port, pod)
             if target and is_pod_ready(pod) and not pod.metadata.deletion_timestamp:
                 yield pod.status.pod_ip, target
+
+    def _find_startup_deadline(self, name: str, port: int) -> float:
+        starts = (
+            pod.added_at
+            for pods in self._view.programs_by_ip.values()
+            for pod in pods
+            if pod.spec is not None and self._view.find_target_port(name, port, pod.spec)
+        )
+        return max(starts, default=-inf) + STARTUP_SECONDS
 
     def _list_awaited_addresses(self, gate: _Gate, now: float) -> list[Address] | None:
         """Returns where the endpoints will listen, or None if one of them is not a new program of this host."""
@@ -121,8 +136,12 @@ class ListenerGates:
         for listener in gate.listeners:
             if is_open or listener.key.owner in servers:
                 mode = Mode.ACCEPT
+            elif (
+                now < gate.starts_until and _awaits_first_connection(listener, now)
+            ) or now < listener.holds_until:
+                mode = Mode.HOLD
             else:
-                mode = Mode.HOLD if now < listener.holds_until else Mode.REFUSE
+                mode = Mode.REFUSE
             modes.add(mode)
             for each in listener.sockets:
                 with suppress(OSError):  # without a free descriptor, it goes on accepting
@@ -143,3 +162,16 @@ class ListenerGates:
         self._polled = []
         if self._timer is not None:
             self._timer.cancel()
+
+
+def _awaits_first_connection(listener: Listener, now: float) -> bool:
+    """A client's first connection waits for a server that is starting, however late it comes."""
+    if not listener.holds_until or listener.is_used or listener.has_held_connection:
+        return False
+    try:
+        listener.has_held_connection = any(each.count_held_connections() for each in listener.sockets)
+    except OSError:
+        return False
+    if listener.has_held_connection:
+        listener.holds_until = now + PROPAGATION_SECONDS
+    return not listener.has_held_connection

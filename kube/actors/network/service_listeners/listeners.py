@@ -65,6 +65,7 @@ class Listener:
         """Whether a pod got the address at its start, and so can't look it up again."""
         self.holds_until = 0.0
         """The loop's time from which it may refuse connections, or 0 if no process has started with its address."""
+        self.has_held_connection = False
 
     def close(self) -> None:
         while self.sockets:

@@ -1,6 +1,7 @@
 """A listener's socket, which on Linux can hold back or refuse connections and still keep its address."""
 
 import socket
+import struct
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from enum import Enum, auto
@@ -15,6 +16,8 @@ from kube.proxy.userspace.tcp import BACKLOG, ForwardedConnection, TcpAcceptor
 _IP_MINTTL: Final = 21
 """Linux drops the packets whose time to live is below this option."""
 _MAX_TTL: Final = 255
+_SO_MEMINFO: Final = 55
+_DROPS_IN_MEMINFO: Final = struct.Struct("32xI")
 
 
 class Mode(Enum):
@@ -55,6 +58,11 @@ class ListenerSocket:
                 self._socket.listen(BACKLOG)
                 self._start_accepting()
         self._mode = mode
+
+    def count_held_connections(self) -> int:
+        """Counts the packets that the kernel has dropped, including retries. Needs Linux. Raises OSError."""
+        info = self._socket.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _DROPS_IN_MEMINFO.size)
+        return int(_DROPS_IN_MEMINFO.unpack(info)[0])
 
     def _start_accepting(self) -> None:
         self._acceptor = TcpAcceptor(self._forward, self._tasks)

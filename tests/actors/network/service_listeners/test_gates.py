@@ -19,8 +19,10 @@ pytestmark = needs.proc
 
 
 @pytest.fixture(autouse=True)
-def no_hold(no_waits, monkeypatch):
+def no_hold(request, no_waits, monkeypatch):
     monkeypatch.setattr(gates, "PROPAGATION_SECONDS", 0)
+    if "first_connection" not in request.node.name:
+        monkeypatch.setattr(gates, "_awaits_first_connection", lambda *_: False)
 
 
 @pytest.fixture
@@ -68,6 +70,24 @@ async def test_addresses_follow_the_endpoints_and_stay_reserved(world, web, port
         assert {await ask_name(each) for each in addresses} == {"web"}
         world.delete(build_endpoints(ports[1]))
         await until(lambda: not accepts(addresses[0]), pause=0.01)
+
+
+async def test_a_late_first_connection_waits_for_a_starting_server(world, web, ports, monkeypatch):
+    address, *_ = await start_process(world, world.start_pod("a"), ports[0])
+    listener = world.network._listeners.by_address[address]
+    monkeypatch.setattr(gates, "PROPAGATION_SECONDS", 1e6)
+    asking = asyncio.create_task(ask_name(address))
+    await until(lambda: listener.has_held_connection or asking.done(), pause=0.01)
+    await world.serve(web)
+    world.put(build_endpoints(ports[1]))
+    assert await asking == "web"
+
+
+async def test_a_first_connection_is_refused_if_the_server_stays_unready(world, web, ports):
+    address, *_ = await start_process(world, world.start_pod("a"), ports[0])
+    for _ in range(2):
+        with pytest.raises(ConnectionRefusedError):
+            await ask_name(address)
 
 
 async def test_a_ready_pod_must_listen_except_for_its_own_connections(world, web, ports):
