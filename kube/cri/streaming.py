@@ -75,7 +75,7 @@ class StreamingService(Protocol):
     def container_log(self, container_id: str) -> ContainerLog: ...
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
-        """Runs a command in a container and returns its exit code. Cancellation kills the command."""
+        """Runs a command in a container and returns its exit code. After a cancellation, a process runs on unless it has a TTY."""
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
         """Returns the host and port at which this process can reach a pod's port. Connections from other

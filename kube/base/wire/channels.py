@@ -51,6 +51,7 @@ class Channel:
         self._is_closed = False
         self._arrived = asyncio.Event()
         self._taken = asyncio.Event()
+        self._paused: asyncio.ReadTransport | None = None
 
     async def read(self) -> bytes:
         """Returns the next chunk from the peer, or b"" at EOF."""
@@ -62,6 +63,8 @@ class Channel:
         piece = self._chunks.popleft()
         self._size -= len(piece)
         self._taken.set()
+        if self._size <= MAX_UNREAD_BYTES:
+            self._resume_transport()
         return piece
 
     async def write(self, data: bytes) -> None:
@@ -77,19 +80,35 @@ class Channel:
 
     async def feed_received_data(self, data: bytes) -> None:
         """Buffers a chunk from the peer, and blocks while the buffer is full."""
+        self._append(data)
+        while self._size > MAX_UNREAD_BYTES and not self._is_ended:
+            self._taken.clear()
+            await self._taken.wait()
+
+    def feed_without_waiting(self, data: bytes, transport: asyncio.ReadTransport) -> None:
+        """Buffers a chunk from the peer, and pauses the transport while the buffer is full."""
+        self._append(data)
+        if self._size > MAX_UNREAD_BYTES and not transport.is_closing():
+            transport.pause_reading()
+            self._paused = transport
+
+    def _append(self, data: bytes) -> None:
         if data and not self._is_ended:
             self._chunks.append(data)
             self._size += len(data)
             self._arrived.set()
-        while self._size > MAX_UNREAD_BYTES and not self._is_ended:
-            self._taken.clear()
-            await self._taken.wait()
+
+    def _resume_transport(self) -> None:
+        transport, self._paused = self._paused, None
+        if transport is not None and not transport.is_closing():
+            transport.resume_reading()
 
     def feed_eof(self) -> None:
         """Marks the end of the peer's data. Reads return b"" once the buffer is empty."""
         self._is_ended = True
         self._arrived.set()
         self._taken.set()
+        self._resume_transport()
 
 
 class SpdyTransport(Protocol):
@@ -238,8 +257,11 @@ class WebSocketChannels:
         else:
             await self._socket.send_str(f"{number}{b64encode(data).decode()}")
 
-    async def run(self) -> None:
-        """Receives messages until the client disconnects or violates the protocol."""
+    async def run(self, transport: asyncio.ReadTransport | None = None) -> None:
+        """Receives messages until the client disconnects or violates the protocol.
+
+        aiohttp drops its queued messages at a disconnect. With ``transport``, none are left in that queue.
+        """
         try:
             async for message in self._socket:
                 data = message.data.encode() if isinstance(message.data, str) else message.data
@@ -251,8 +273,13 @@ class WebSocketChannels:
                     self.channels[data[1]].feed_eof()
                     continue
                 channel = self.channels.get(data[0] if self._is_binary else data[0] - ord("0"))
-                if channel is not None:
-                    await channel.feed_received_data(data[1:] if self._is_binary else b64decode(data[1:]))
+                if channel is None:
+                    continue
+                payload = data[1:] if self._is_binary else b64decode(data[1:])
+                if transport is None:
+                    await channel.feed_received_data(payload)
+                else:
+                    channel.feed_without_waiting(payload, transport)
         except ValueError:  # invalid base64
             return
         finally:

@@ -12,6 +12,7 @@ from typing import Final
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import Process
+from kube.cri.detached_exec import DetachedExecs
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.log_file import ContainerLogFile
@@ -32,6 +33,7 @@ class OciStreams:
         self._runtime = runtime
         self._clock = clock
         self._relay = PodPortRelay(self.dial)
+        self._execs = DetachedExecs()
 
     def container_log(self, container_id: str) -> ContainerLog:
         container = self._runtime.containers.get_container(container_id)
@@ -48,9 +50,13 @@ class OciStreams:
             return await engine.exec_terminal(
                 container_id, process, lambda client, folder: _relay_conmon_socket(client, folder, terminal)
             )
-        return await engine.exec(
-            container_id, process, lambda running: _relay_pipes(running, terminal), stdin=PIPE
-        )
+
+        async def run(client: Terminal) -> int:
+            return await engine.exec(
+                container_id, process, lambda running: _relay_pipes(running, client), stdin=PIPE
+            )
+
+        return await self._execs.run(run, terminal)
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.get_container(container_id)
@@ -101,6 +107,7 @@ class OciStreams:
             raise
 
     async def aclose(self) -> None:
+        await self._execs.aclose()
         await self._relay.aclose()
 
 

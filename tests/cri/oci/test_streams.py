@@ -77,18 +77,22 @@ async def test_a_command_with_a_terminal(rig, streams):
         await streams.exec(container, ("absent",), Client(is_tty=True))
 
 
-async def test_the_command_of_a_client_that_leaves_is_killed(rig, streams):
+@pytest.mark.parametrize("is_tty", [False, True])
+async def test_the_command_of_a_client_that_leaves_is_killed_only_with_a_terminal(rig, streams, is_tty):
     container = await rig.container(await rig.sandbox())
-    for is_tty in (False, True):
-        client = Client((b"ready", b"!\n"), (b"never", b""), is_tty=is_tty)
-        running = asyncio.create_task(
-            streams.exec(container, ("sh", "-c", "echo ready; read line; echo more; sleep 5000"), client)
+    client = Client((b"ready", b"!\n"), (b"never", b""), is_tty=is_tty)
+    script = "echo ready; read line; echo more; until test -e /dev/shm/go; do sleep 0.05; done; echo late; touch /dev/shm/done; sleep 5000"
+    running = asyncio.create_task(streams.exec(container, ("sh", "-c", script), client))
+    await until(lambda: b"more" in client.output)
+    running.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await running
+    if not is_tty:
+        await rig.run(
+            container, "sh", "-c", "touch /dev/shm/go; until test -e /dev/shm/done; do sleep 0.05; done"
         )
-        await until(lambda client=client: b"more" in client.output)
-        running.cancel()
-        with pytest.raises(asyncio.CancelledError):
-            await running
-        await until_sleep_runs(rig, container, False)
+    await until_sleep_runs(rig, container, not is_tty)
+    assert b"late" not in client.output
 
 
 LATE_PID_FILE = """#!/bin/sh

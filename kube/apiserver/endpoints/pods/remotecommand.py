@@ -101,7 +101,7 @@ class RemoteCommandSession:
         channels = WebSocketChannels(socket, self._protocol, numbers.values())
         with suppress(ConnectionError):
             await channels.send(min(number for number in numbers.values() if number), b"")
-            with background_receive_loop(connection, channels.run()):
+            with background_receive_loop(connection, channels.run(connection.transport)):
                 await self._run_and_report_status(
                     {name: channels.channels[number] for name, number in numbers.items()}
                 )
