@@ -89,6 +89,38 @@ async def test_a_process_and_its_execs_start_in_the_same_state(settings, real_no
         assert (int(blocked, 16), int(ignored, 16) & ~(0b11 << 31), names) == (0, 0, ["default", "web"])
 
 
+def send_input_and_disconnect(kubeconfig, script, size):
+    """Ansible's k8s_cp uses the official client in this way."""
+    from kubernetes import client, config, stream
+
+    with config.new_client_from_config(str(kubeconfig)) as api:
+        connect_exec = client.CoreV1Api(api).connect_get_namespaced_pod_exec
+        options = {"stdin": True, "stdout": True, "_preload_content": False}
+        session = stream.stream(connect_exec, "web", "default", command=["sh", "-c", script], **options)
+        for _ in range(size // 1000):
+            session.write_stdin(b"x" * 1000)
+        session.close()
+
+
+async def test_an_exec_gets_all_input_and_runs_on_after_its_client_has_left(settings, tmp_path):
+    seconds = f"600.{uuid4().int}"
+    script = (
+        f"until test -e /results/go; do sleep 0.1; done; wc -c >/results/size; echo a; exec sleep {seconds}"
+    )
+    volumes = {"volumes": [{"name": "v", "emptyDir": {}}]}
+    size = 250_000  # more than the server buffers, but the kernel takes the rest
+    async with Cluster(**settings, listen=("127.0.0.1", 0)) as cluster:
+        client = cluster.client
+        await start(cluster, "web", IDLE, spec=volumes, volumeMounts=[{"name": "v", "mountPath": "/results"}])
+        write_kubeconfig(tmp_path / "config", cluster.kubeconfig())
+        await asyncio.to_thread(send_input_and_disconnect, tmp_path / "config", script, size)
+        await client.exec("web", ["touch", "/results/go"])
+        await wait_for_processes(seconds, 1)
+        assert int((await client.exec("web", ["cat", "/results/size"])).stdout) == size
+        await client.delete("pod/web")
+        await wait_for_processes(seconds, 0)
+
+
 async def test_kubectl_copies_files_and_directories_in_both_directions(settings, tmp_path):
     kubectl = [first_kubectl(), "--kubeconfig=config", "--cache-dir=cache", "cp"]
     (tmp_path / "in").write_bytes(bytes(range(256)) * 10_000)

@@ -25,6 +25,10 @@ BOOTSTRAP_SCRIPT: Final = str(Path(__file__).parents[2] / "sdk" / "programs" / "
 """Runs ``module:name`` in the pod's process."""
 IMPORT_PATH_VARIABLE: Final = "KUBE_PROGRAM_IMPORT_PATH"
 """Holds the cache tag of the cluster's Python, such as ``cpython-313``, and then its import path."""
+NOEXEC_ADVICE: Final = (
+    "Its files are on a file system that is mounted with noexec. Start a script through its interpreter, as in "
+    "sh FILE, or move the volumes with $TMPDIR or a data directory. Secrets always stay in /dev/shm."
+)
 _SERVICE_VARIABLE_PATTERN: Final = re.compile(r"(?!KUBERNETES_SERVICE_)\w+_SERVICE_(?:HOST|PORT\w*)")
 
 
@@ -134,5 +138,13 @@ def find_executable(
             break
     found = shutil.which(wanted, path=variables.get("PATH"))
     if found is None:
+        if is_on_noexec_mount(locate(wanted)):
+            raise RuntimeServiceError(f'the program "{name}" can\'t run. {NOEXEC_ADVICE}')
         raise RuntimeServiceError(f'the program "{name}" is not found on the host')
     return str(Path(found).absolute())
+
+
+def is_on_noexec_mount(path: str) -> bool:
+    if sys.platform != "linux":
+        return False
+    return os.path.exists(path) and bool(os.statvfs(path).f_flag & os.ST_NOEXEC)  # noqa: PTH110  # os.path.exists never raises

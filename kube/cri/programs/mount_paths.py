@@ -1,19 +1,76 @@
-"""Finds the mount paths at which a volume would replace a rule's program."""
+"""Finds the mount paths at which a volume would replace a rule's program, or hide what it needs."""
 
 import os
+import shutil
 import sys
 import sysconfig
-from collections.abc import Iterable, Mapping, Sequence
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kube.cri.programs.entry_points import build_base_environment, build_entry_point
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs.entry_points import build_base_environment, build_entry_point, get_python
+from kube.cri.programs.rule_mounts import find_host_path
 from kube.cri.programs.rules import ImageRule
 
 _SYSTEM_CODE: Final = (
     *("/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/lib64", "/usr/local/lib"),
     *("/etc/alternatives", "/etc/ld.so.cache", "/etc/ld.so.preload"),
 )
+_KERNEL_FILES: Final = ("/dev/null", "/proc/self", "/sys/kernel")
+_SCRIPT_SUFFIXES: Final = (".py", ".sh", ".js", ".mjs", ".rb", ".pl", ".jar")
+
+
+def list_temporary_dirs() -> list[Path]:
+    return [_resolve(each) for each in ("/tmp", "/var/tmp", "/dev/shm", tempfile.gettempdir())]  # noqa: S108  # only compared with mount paths
+
+
+def list_needed_paths(
+    rule: ImageRule, container: ContainerConfig, environment: Mapping[str, str]
+) -> dict[Path, str]:
+    """Maps what a process can't run without to its description. No volume may hide these paths."""
+    variables = {**build_base_environment(rule, environment), **rule.environment}
+    python = [sys.executable, get_python(rule), sysconfig.get_path("stdlib"), sysconfig.get_path("purelib")]
+    python += (__file__, *filter(None, variables.get("PYTHONPATH", "").split(os.pathsep)))
+    groups = {
+        "the system's programs and libraries": (*_SYSTEM_CODE, *_KERNEL_FILES),
+        "Python": python,
+        "the program": _find_program_files(rule, container, variables.get("PATH")),
+        "the working directory": (rule.directory,),
+        "your home directory": filter(None, [environment.get("HOME")]),
+        "the temporary directory": (tempfile.gettempdir(),),
+    }
+    needed = {}
+    for description, paths in groups.items():
+        for path in map(Path, paths):
+            needed[_resolve(path)] = description
+            if path.is_symlink():
+                needed[_resolve(path.parent) / path.name] = description
+    return needed
+
+
+def _find_program_files(
+    rule: ImageRule, container: ContainerConfig, search_path: str | None
+) -> Iterator[str]:
+    """Yields the executable, its interpreter and its scripts, unless a volume provides them."""
+    words = build_entry_point(rule)
+    if rule.host_image:
+        words = [*(container.command or words), *container.args]
+    for index, word in enumerate(words):
+        path = os.path.join(rule.directory, word)  # noqa: PTH118  # most words are no paths
+        if index == 0:
+            path = shutil.which(word, path=search_path) or path
+        elif not word.endswith(_SCRIPT_SUFFIXES):
+            continue
+        in_volume = find_host_path(path, container.mounts)
+        if not (in_volume and os.path.exists(in_volume)):  # noqa: PTH110  # os.path.exists never raises
+            with suppress(OSError, ValueError):
+                if Path(path).is_file():
+                    yield path
+                    with Path(path).open(errors="replace") as file:
+                        yield from file.readline(256).split()[:1] if file.read(2) == "#!" else ()
 
 
 def select_hiding_paths(rule: ImageRule, paths: Iterable[str], environment: Mapping[str, str]) -> list[str]:

@@ -1,5 +1,6 @@
 """Adds a rule's ``mounts`` and ``working_dir`` to a container, on every kind of node."""
 
+import os
 import posixpath
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path, PurePosixPath
@@ -49,6 +50,9 @@ def _split_around(mount: Mount, covering: Sequence[str]) -> Iterator[Mount]:
     if all(Path(each).exists() for each in points):
         yield mount
         return
-    for entry in sorted(Path(mount.host_path).iterdir()):
-        if entry.exists():
-            yield from _split_around(Mount(f"{mount.container_path}/{entry.name}", str(entry)), covering)
+    prefix = f"{mount.container_path}/"
+    names = {each.removeprefix(prefix).partition("/")[0] for each in covering if each.startswith(prefix)}
+    for entry in sorted(os.scandir(mount.host_path), key=lambda each: each.name):
+        if not entry.is_symlink() or Path(entry).exists():
+            inner = Mount(prefix + entry.name, entry.path)
+            yield from _split_around(inner, covering) if entry.name in names else (inner,)

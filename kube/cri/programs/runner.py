@@ -1,6 +1,7 @@
 """Starts host programs for containers, and stops them when the container, the cluster or this process stops."""
 
 import asyncio
+import os
 import sys
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import ExitStack
@@ -23,12 +24,14 @@ from kube.cri.programs.log_store import LogStore
 from kube.cri.programs.network import Address, PodNetwork
 from kube.cri.programs.other_servers import warn_about_other_servers
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
+from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes.admission import ProcessAdmission
 from kube.cri.programs.processes.api_access import build_launcher_prefix, write_kubeconfig
 from kube.cri.programs.processes.process_spec import resolve_command
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.processes.supervisor import HostProcesses
 from kube.cri.programs.processes.usage import UsageMeter, enforce_memory_limits
+from kube.cri.programs.proxies import SERVICE_IP_PATTERN, list_proxy_exemptions
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 
@@ -187,7 +190,7 @@ class HostProgramRunner:
         if function is None:
             variables = self._build_api_access_env(sandbox, program.config)
             return await self._processes.start(rule, sandbox, pod, program, variables)
-        warn_about_other_servers(self.network, self.output, pod, program.config, rule)
+        await warn_about_other_servers(self.network, self.output, pod, program, rule)
         context = self._build_context(rule, sandbox, pod, program)
         program.resources.callback(self._clean_up_coroutine, pod, program, context)
         program.virtual_process = self.network.create_process(pod, context)
@@ -201,6 +204,8 @@ class HostProgramRunner:
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
         rewriter = PortAndPathRewriter([number for _, number in container.ports], host_port, folders)
         variables = rewriter.rewrite_environment(dict(container.envs))
+        if list_proxy_exemptions(os.environ):  # a coroutine has no no_proxy of its own
+            variables = {name: SERVICE_IP_PATTERN.sub(LOOPBACK, value) for name, value in variables.items()}
         variables |= self._build_api_access_env(sandbox, container)
         variables |= build_rule_environment(rule, container, variables, host_port)
 

@@ -14,9 +14,11 @@ from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.pids import kill_group
+from kube.cri.detached_exec import DetachedExecs
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs.listeners import can_list_listeners, is_session_listening
 from kube.cri.programs.log import HostProgramContainerLog, Stream
+from kube.cri.streaming import Terminal
 
 _KILL_SECONDS: Final = 5.0
 """The seconds to wait for a killed process."""
@@ -76,6 +78,10 @@ class ContainerProcessOrTask:
         """The ports that a host image keeps on the host, which were free at its start."""
         self.execute: Callable[[Sequence[str], ReadInput | None, WriteOutput], Awaitable[int]] | None = None
         """Runs a further command in a host image, and returns its exit code. Raises RuntimeServiceError."""
+        self.execs: DetachedExecs | None = None
+        """Owns the commands that clients start with ``execute``."""
+        self.reported_servers: set[str] = set()
+        """The warnings about other servers that the container has had."""
         self.remount: Callable[[], Awaitable[bool]] | None = None
         """Shows restored volumes in the process's mount namespace. Returns whether that has worked."""
         self.resources = ExitStack()
@@ -88,6 +94,19 @@ class ContainerProcessOrTask:
     @property
     def is_alive(self) -> bool:
         return self.exit_code is None and not self.is_killed
+
+    async def execute_for_client(self, words: Sequence[str], terminal: Terminal) -> int:
+        """Like ``execute``, but the command runs on if the caller is cancelled."""
+
+        async def run(client: Terminal) -> int:
+            assert self.execute is not None
+            read = client.read if client.has_stdin else None
+            return await self.execute(
+                words, read, lambda data, stream: client.write(data, error=stream == "stderr")
+            )
+
+        assert self.execs is not None
+        return await self.execs.run(run, terminal)
 
     def adopt_process_session(self, session: int) -> None:
         """Registers the session ID of a process that this container's coroutine has launched. Connections to

@@ -75,12 +75,7 @@ class SimulatedStreams:
                 )
             if are_file_descriptors_scarce():
                 raise RuntimeServiceError(describe_shortage())
-            read = terminal.read if terminal.has_stdin else None
-            return await container.program.execute(
-                _adapt_kubectl_cp(command),
-                read,
-                lambda data, stream: terminal.write(data, error=stream == "stderr"),
-            )
+            return await container.program.execute_for_client(_adapt_kubectl_cp(command), terminal)
         replay = partial(
             scripted_commands.replay_scripted_command,
             container.behaviour.exec,

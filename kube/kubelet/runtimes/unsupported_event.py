@@ -27,7 +27,12 @@ class UnsupportedFieldReporter:
 
     async def report(self, pod: Pod, further: Iterable[str] = ()) -> None:
         """Records the Event, unless the pod has an equal one. Raises ApiError or RuntimeServiceError."""
-        message = "; ".join((*await self._list_unsupported(pod), *further))
+        gaps = [*await self._list_unsupported(pod), *further]
+        rules = (self._programs.find_image_rule(each.image) for each in all_containers(pod.spec))
+        could_have_containers = not (self._has_containers or self._programs.network.is_virtual)
+        if gaps and could_have_containers and any(each is not None and each.is_process for each in rules):
+            gaps.append("on Linux, --runtime process runs the programs in containers")
+        message = "; ".join(gaps)
         if message and self._reported.get(pod.metadata.uid) != message:
             self._reported[pod.metadata.uid] = message
             self._node.record_warning(events.pod_reference(pod), events.UNSUPPORTED_BY_PROGRAM, message)

@@ -1,9 +1,14 @@
 """What a shell sees in its volumes. ``test_ordinary_user`` runs these without root too."""
 
+# ruff: noqa: ASYNC240  # the tests look at local files while their cluster runs
+
+import os
 import shutil
 import sys
 from pathlib import Path
 from subprocess import PIPE
+from tempfile import TemporaryDirectory
+from uuid import uuid4
 
 import pytest
 
@@ -19,7 +24,6 @@ from tests.platforms import needs
 pytestmark = [pytest.mark.long, needs.namespaces]
 
 SECONDS = 300
-IN_TEMPORARY_DIR = str(Path("/tmp", "kube-test"))
 OBJECTS = """
 {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {a: one, b: two, run: "#!/bin/sh\\necho $0"}}
 ---
@@ -111,7 +115,7 @@ async def test_a_shell_sees_the_same_on_default_and_real_nodes(nodes, project):
         script = "cd /etc/kube-test; until grep new a; do sleep 0.1; done; cat inner/a '/kube-test/a file'"
         assert await run_shell(cluster, script) == "new hiddenone"
     assert [each.name for each in project.iterdir()] == ["main.sh"]
-    assert not any(map(Path.exists, map(Path, ("/kube-test", "/kube-app", "/etc/kube-test"))))
+    assert not any(map(Path.exists, map(Path, ("/etc/kube-test", "/var/lib/kube-test", "/run/kube-test"))))
 
 
 async def test_a_plain_command_starts_in_a_mount_of_its_rule(nodes, project):
@@ -121,35 +125,141 @@ async def test_a_plain_command_starts_in_a_mount_of_its_rule(nodes, project):
     assert (project / "started").exists()
 
 
-async def test_the_host_keeps_its_paths_and_no_write_vanishes(real_node, tmp_path):
-    for name in ("kept", "covered"):
+async def test_volumes_hide_the_hosts_files_and_no_other_write_vanishes(real_node, tmp_path):
+    for name in ("cleared", "locked"):
         (tmp_path / name).mkdir()
         (tmp_path / name / "a").write_text("host")
-    (tmp_path / "log").touch()
-    paths = [f"{tmp_path}/{name}" for name in ("kept", "covered", "new")]
-    mounts = [{"name": "config", "mountPath": each} for each in (*paths, IN_TEMPORARY_DIR)]
-    mounts.append({"name": "empty", "mountPath": "/dev/shm"})
-    rule = {
-        "hostImage": True,
-        "command": "sleep 600",
-        "directory": tmp_path,
-        "mountOver": [paths[1], "/dev/shm"],
-    }
+    mounts = [{"name": "config", "mountPath": f"{tmp_path}/{name}"} for name in ("locked", "new")]
+    mounts += [
+        {"name": "empty", "mountPath": each} for each in (f"{tmp_path}/cleared", "/dev/shm", "/var/run")
+    ]
+    rule = {"hostImage": True, "command": "sleep 600", "directory": tmp_path, "mountOver": ["/dev/shm"]}
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests(mounts)) as cluster:
-        assert await run_shell(cluster, "cd /run; echo 1 >kube-test.pid; cat kube-test.pid") == "1"
-        assert await run_shell(cluster, f"cat kept/a covered/a new/a {IN_TEMPORARY_DIR}/b") == "hostoneonetwo"
-        assert (
-            await run_shell(cluster, "echo x >log; echo y >kept/b; rm $(mktemp) && echo ok; touch b")
-            == "ok failed"
+        assert await run_shell(cluster, "cat locked/a new/a cleared/a") == "oneonefailed"
+        script = "rm -f cleared/a; echo x >log; echo y >cleared/b; cat /run/b; echo z >locked/a"
+        assert await run_shell(cluster, script) == "y failed"
+        script = """test -s $(grep -o '/[^"]*/token"' $KUBECONFIG | tr -d '"')"""
+        assert await run_shell(cluster, script) == ""
+    files = {
+        str(each.relative_to(tmp_path)): each.is_dir() or each.read_text() for each in tmp_path.rglob("*")
+    }
+    assert files == {"cleared": True, "cleared/a": "host", "locked": True, "locked/a": "host", "log": "x\n"}
+
+
+async def test_a_plain_command_cannot_change_the_hosts_files_at_any_mount_path(real_node, tmp_path):
+    sources = {
+        "empty": {"emptyDir": {}},
+        "given": {"downwardAPI": {}},
+        "other": {"nfs": {"server": "a", "path": "/"}},
+    }
+    for name in sources:
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "a").touch()
+    (tmp_path / "clear.sh").write_text("rm -f empty/a given/a other/a")
+    pod = build_pod(
+        volumeMounts=[{"name": name, "mountPath": f"{tmp_path}/{name}"} for name in sources],
+        spec={"restartPolicy": "Never", "volumes": [{"name": name, **sources[name]} for name in sources]},
+    )
+    rule = {"command": "sh clear.sh", "directory": tmp_path}
+    async with Cluster(nodes=1, programs={"web": rule}, manifests=pod) as cluster:
+        await cluster.client.wait_for("pod/web", "Failed", timeout=SECONDS)
+        await wait_for_message(cluster.client, "web", "the pod can only read this machine's files")
+    assert len(list(tmp_path.glob("*/a"))) == 3
+
+
+@pytest.mark.parametrize(
+    ("path", "needed"),
+    [
+        ("/tmp", "temporary directory"),
+        ("/var/tmp", "temporary directory"),
+        ("/usr", "programs and libraries"),
+        ("/proc", "programs and libraries"),
+        ("{project}", "the program"),
+        ("{root}/shell", "the program"),
+        ("{root}/work", "working directory"),
+        ("{root}/home", "home directory"),
+    ],
+)
+def test_no_volume_hides_what_the_process_needs(path, needed, project, tmp_path, monkeypatch):
+    for name in ("shell", "work", "home", "volume"):
+        (tmp_path / name).mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    (project / "main.sh").write_text(f"#!{tmp_path}/shell/sh\n")
+    rule = ImageRule(image="web", host_image=True, command=[project / "main.sh"], directory=tmp_path / "work")
+    mount = Mount(path.format(project=project, root=tmp_path), str(tmp_path / "volume"))
+    plan = MountPlan(rule, ContainerConfig("main", "web", "", mounts=(mount,)), "")
+    message = " ".join(plan.describe_skipped())
+    assert plan.prepare_arguments() == []
+    assert needed in message
+    assert f"can change this machine's files at {mount.container_path}" in message
+
+
+async def test_a_pod_with_a_volume_below_tmp_writes_to_the_hosts_tmp(real_node):
+    path = Path("/tmp", f"kube-test-{uuid4()}")
+    manifests = build_manifests([{"name": "config", "mountPath": f"{path}/inner"}], command=["sleep", "600"])
+    async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as second:
+        async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as first:
+            assert await run_shell(first, f"echo x >{path}.ready; cat {path}/inner/a") == "one"
+            assert await run_shell(second, f"cat {path}.ready; rm {path}.ready") == "x"
+        assert await run_shell(second, f"cat {path}/inner/a") == "one"
+        assert not any(path.iterdir())
+    assert not path.exists()
+
+
+async def test_a_rename_beside_a_top_level_volume_works_or_its_failure_names_the_remedy(real_node):
+    with TemporaryDirectory(dir="/tmp") as first, TemporaryDirectory(dir="/var/tmp") as second:
+        Path(first, "a").touch()
+        path = f"/kube-test-{uuid4()}"
+        manifests = build_manifests(
+            [{"name": "empty", "mountPath": path}], command=["ln", f"{first}/a", second]
         )
-        assert (
-            await run_shell(cluster, """test -s $(grep -o '/[^"]*/token"' $KUBECONFIG | tr -d '"')""") == ""
-        )
-        await wait_for_message(
-            cluster.client, "web", f"No volume is mounted at {paths[0]}, because this machine has"
-        )
-        await wait_for_message(cluster.client, "web", f"{tmp_path}, where mount points were added")
-    assert [(tmp_path / name).read_text() for name in ("log", "kept/b")] == ["x\n", "y\n"]
+        async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as cluster:
+            if os.access("/", os.W_OK) and Path(first).stat().st_dev == Path(second).stat().st_dev:
+                await cluster.client.wait_for("pod/web", "Succeeded", timeout=SECONDS)
+            elif not os.access("/", os.W_OK):
+                await wait_for_message(cluster.client, "web", f"create {path} on this machine")
+    assert not Path(path).exists()
+
+
+async def test_hooks_probes_and_execs_share_the_containers_run_directory(real_node):
+    probe = {
+        "exec": {"command": ["test", "-e", "/run/kube-test.pid"]},
+        "periodSeconds": 1,
+        "timeoutSeconds": 60,
+    }
+    manifests = build_manifests(
+        [{"name": "empty", "mountPath": "/run/kube-test"}],
+        command=[
+            "sh",
+            "-c",
+            "until cp /run/kube-test.hook /run/kube-test.pid; do sleep 0.1; done; exec sleep 600",
+        ],
+        lifecycle={"postStart": {"exec": {"command": ["sh", "-c", "echo 1 >/run/kube-test.hook"]}}},
+        readinessProbe=probe,
+    )
+    async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as cluster:
+        assert await run_shell(cluster, "cat /run/kube-test.pid") == "1"
+        assert not Path("/run/kube-test.pid").exists()
+
+
+async def test_a_volume_is_mounted_in_a_folder_with_more_files_than_descriptors(real_node, project, tmp_path):
+    for number in range(300):
+        (project / f"{number}.txt").touch()
+    (tmp_path / "shared").write_text("outside")
+    (project / "link").symlink_to("../shared")
+    rule = ImageRule(image="web", host_image=True, mounts={"/kube-app": project})
+    config = ContainerConfig("main", "web", "", mounts=(Mount("/kube-app/config", str(tmp_path)),))
+    prefix = build_launcher_prefix(config, tmp_path, MountPlan(rule, config, "").prepare_arguments())
+    command = *prefix, "sh", "-c", "cd /kube-app; ls | wc -l; cat link config/shared"
+    process = await start_process("sh", "-c", 'ulimit -n 64; exec "$@"', "sh", *command, stdout=PIPE)
+    assert (await process.communicate())[0].split() == [b"303", b"outsideoutside"]
+
+
+async def test_a_write_to_a_config_map_names_the_remedy(real_node):
+    manifests = build_manifests(MOUNTS[1:2], command=["touch", "/etc/kube-test/new"])
+    async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as cluster:
+        await wait_for_message(cluster.client, "web", "Write to an emptyDir")
+        assert "mountVolumes: false" in " ".join((await cluster.client.why("pod/web")).split())
 
 
 async def test_without_namespaces_paths_are_rewritten_and_each_volume_is_named(project, monkeypatch):
@@ -165,6 +275,9 @@ async def test_without_namespaces_paths_are_rewritten_and_each_volume_is_named(p
         assert await run_shell(cluster, "cat $WORD b /etc/kube-test/a") == "onetwofailed"
         text = "at /etc/kube-test, /kube-test/a file, /kube-app, because this machine denies mount namespaces"
         await wait_for_message(cluster.client, "web", text)
+        await wait_for_message(
+            cluster.client, "web", "The pod can change this machine's files at /etc/kube-test"
+        )
 
 
 async def test_a_running_process_sees_volumes_that_were_created_again(real_node, tmp_path):

@@ -55,7 +55,7 @@ async def test_only_a_host_image_has_its_own_home_and_ports_and_runs_further_com
     ("container", "reasons"),
     [({}, ["PortInUse"]), ({"name": "init"}, []), ({"args": ("kube", "program", "a:b")}, [])],
 )
-async def test_a_used_target_port_is_reported_only_for_a_process_that_may_need_it(container, reasons):
+async def test_a_used_target_port_is_a_conflict_only_for_a_process_that_may_need_it(container, reasons):
     events = []
     pod = ProgramPod(
         "web", "default", objects.pod("web"), record_event=lambda *event: events.append(event[1])
@@ -63,7 +63,7 @@ async def test_a_used_target_port_is_reported_only_for_a_process_that_may_need_i
     with socket.create_server(("127.0.0.1", 0)) as server:
         pod.target_ports = frozenset(server.getsockname()[1:])
         await run_process(pod, **container)
-    assert events == reasons
+    assert events == [*reasons, "OtherServer"]
 
 
 @pytest.mark.parametrize(

@@ -46,10 +46,14 @@ def build_launcher_command() -> list[str]:
 
 
 def build_launcher_prefix(
-    container: ContainerConfig, folder: Path, mounts: Sequence[str] = (), directory: str = ""
+    container: ContainerConfig,
+    folder: Path,
+    mounts: Sequence[str] = (),
+    directory: str = "",
+    main_pid: int = 0,
 ) -> list[str]:
     """Returns the words before a command that start it through the ``launcher``, where that is possible.
-    Without ``mounts``, it gets only the service account.
+    Without ``mounts``, it gets only the service account. With ``main_pid``, it shares that process's mounts.
     """
     command = build_launcher_command()
     if not command:
@@ -58,7 +62,8 @@ def build_launcher_prefix(
         mounts = account, os.path.realpath(launcher.ACCOUNT_PATH), "ro"
     empty = folder.absolute() / f"{container.name}.run"
     empty.mkdir(exist_ok=True)
-    return [*command, "run", str(empty), directory, *mounts, "--"]
+    action = ("join", str(main_pid)) if main_pid else ("run",)
+    return [*command, *action, str(empty), directory, *mounts, "--"]
 
 
 def _find_service_account_dir(container: ContainerConfig) -> str | None:

@@ -1,8 +1,8 @@
 """A watchdog script that kills a cluster's host programs when the cluster's process exits or is killed.
 
 The cluster's process writes lines to the script's stdin: ``+PID MARK`` when a program starts, ``-PID`` when it
-exits, and ``dPATH`` for a directory to remove. When the cluster's process exits, stdin closes, and the script
-kills the remaining programs and removes the directories. The arguments are the cluster's import path.
+exits, ``dPATH`` for a directory to remove, and ``mPATH`` for a mount point. When the cluster's process exits, stdin
+closes, and the script kills the remaining programs and removes those paths. The arguments are the cluster's import path.
 """
 
 import os
@@ -10,11 +10,13 @@ import shutil
 import signal
 import sys
 from contextlib import suppress
+from pathlib import Path
 
 
 def main() -> None:
     groups: dict[int, int] = {}
     folders = []
+    mount_points = set()
     for line in map(os.fsdecode, sys.stdin.buffer):
         command, rest = line[0], line[1:].strip()
         if command == "+":
@@ -24,6 +26,8 @@ def main() -> None:
             groups.pop(int(rest), None)
         elif command == "d":
             folders.append(rest)
+        elif command == "m":
+            mount_points.add(Path(rest))
     if sys.platform != "win32":  # Windows kills the programs itself, when it closes their job objects
         for group in groups:
             with suppress(OSError):
@@ -34,6 +38,11 @@ def main() -> None:
 
         for mark in groups.values():
             kill_members(mark)
+
+        from kube.cri.programs.processes.mount_points import remove_if_unused  # noqa: PLC0415  # lazy import: needed only after a crash
+
+        for path in mount_points:
+            remove_if_unused(path)
     finally:
         # The directories go last, because they hold the files that mark processes on macOS.
         for folder in folders:

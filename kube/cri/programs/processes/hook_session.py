@@ -79,7 +79,8 @@ class HookSession:
         if name := network.relay_direct_link(pod, host, port) or network.find_linked_name(pod, host):
             return await network.route_connection(pod, name, port)
         own_port = network.find_own_port(pod, port)
-        if own_port == port and port in pod.declared_ports and network.get_port_holder(port) is not pod:
+        is_of_pod = port in pod.declared_ports or port in pod.target_ports
+        if own_port == port and is_of_pod and network.get_port_holder(port) is not pod:
             # Until the pod's server listens, the port must not lead to the machine's own.
             backend = await network.find_backend(pod, port)
             return None if backend is None else backend.address

@@ -3,9 +3,11 @@
 This script mounts the pod's volumes in a new mount namespace, and then execs the program. It creates nothing on the
 host: a directory that lacks a mount point is covered with a read-only copy that has one.
 
-Its arguments take three forms, where each MOUNT is a source, a target, and ``ro`` or ``rw``, with outer mounts first:
+Its arguments take four forms. Each MOUNT is a source, a target and a mode, with outer mounts first. The mode is
+``ro`` or ``rw`` for a volume, and ``own`` for the files of a rule.
 
     run SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
+    join PID SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
     remount PID MOUNT...
     try SCRATCH_DIR
 """
@@ -13,9 +15,11 @@ Its arguments take three forms, where each MOUNT is a source, a target, and ``ro
 from __future__ import annotations
 
 import ctypes
+import errno
 import os
 import signal
 import sys
+import time
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
@@ -28,7 +32,11 @@ ACCOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 MARK_VARIABLE: Final = "KUBE_CONTAINER_MARK"
 MARK_LIMIT: Final = 10
 """RLIMIT_LOCKS, which Linux has not enforced since 2.4.25. See ``members``."""
-ORIGINAL_DIR_NAME: Final = ".kube-host"
+TOOLS_VARIABLE: Final = "KUBE_PROCESS_TOOLS"
+"""The directory that ``process_tools`` has prepared."""
+PRIVATE_DIR: Final = "/run"
+"""Its copy is writable, for PID files. They end with the container."""
+_ORIGINAL_DIR_NAME: Final = ".kube-host"
 """In the copy of a top-level directory, this entry is the host's directory."""
 _START_ERROR_EXIT_CODE: Final = 128
 _NEW_MOUNTS, _NEW_USER = 0x0002_0000, 0x1000_0000
@@ -39,20 +47,35 @@ _LOCKED_FLAGS: Final = 0x2 | 0x4 | 0x8
 _DETACH: Final = 2
 _MOUNT_SETATTR, _AT_RECURSIVE = 442, 0x8000
 
-_Mounts = dict[Path, tuple[str, bool]]
-"""Each target's source, and whether it is read-only."""
+_CAUSES: Final = {
+    ("unshare", errno.EPERM): "a seccomp filter, a security module or a chroot forbids namespaces",
+    ("unshare", errno.EINVAL): "this kernel has no user namespaces",
+    ("unshare", errno.ENOSPC): "raise the sysctls user.max_user_namespaces and user.max_mnt_namespaces",
+    ("unshare", errno.EUSERS): "user namespaces are nested too deeply",
+    ("mount", errno.EPERM): "a seccomp filter or a security module forbids mounts",
+    ("mount", errno.EACCES): "a security module forbids mounts, or you can't enter that directory",
+    ("mount", errno.EINVAL): "the root is no mount point, as in a chroot, or the source is unbindable",
+    ("mount", errno.ENODEV): "this kernel has no tmpfs",
+    ("mount", errno.ENOSPC): "create the missing mount point, or raise the sysctl fs.mount-max",
+    ("mount", errno.ENOTDIR): "one of the volume and its mount point is a file, and the other a directory",
+}
+"""Explains the errors of unshare(2) and mount(2) whose own message is misleading."""
+
+_Mounts = dict[Path, tuple[str, str]]
+"""Each target's source and mode."""
 
 
 def main() -> None:
     try:
         match sys.argv[1:]:
-            case "run", scratch, directory, *words:
-                end = words.index("--")
-                _run(Path(scratch), directory, _parse_mounts(words[:end]), words[end + 1 :])
+            case "run", *words:
+                _run("", *words)
+            case "join", *words:
+                _run(*words)
             case "remount", pid, *words:
                 _remount(pid, _parse_mounts(words))
             case "try", scratch:
-                _mount_in_new_namespace(Path(scratch), {Path("/", ORIGINAL_DIR_NAME): (scratch, True)})
+                _mount_in_new_namespace(Path(scratch), {Path("/", _ORIGINAL_DIR_NAME): (scratch, "ro")})
     except OSError as error:
         sys.stderr.write(f"{error.filename or 'user namespace'}: {error.strerror}\n")
         sys.exit(_START_ERROR_EXIT_CODE)
@@ -60,24 +83,60 @@ def main() -> None:
 
 def _parse_mounts(words: list[str]) -> _Mounts:
     triples = zip(words[::3], words[1::3], words[2::3], strict=True)
-    return {Path(target): (source, mode == "ro") for source, target, mode in triples}
+    return {Path(target): (source, mode) for source, target, mode in triples}
 
 
-def _run(scratch: Path, directory: str, mounts: _Mounts, program: list[str]) -> None:
+def _run(main_pid: str, scratch: str, directory: str, *words: str) -> None:
+    end = words.index("--")
+    mounts, program = _parse_mounts(list(words[:end])), words[end + 1 :]
     _store_mark()
-    if list(mounts) == [Path(os.path.realpath(ACCOUNT_PATH))]:
-        # Ignore a failed mount, because the program can still authenticate with $KUBECONFIG.
-        with suppress(OSError):
-            _mount_in_new_namespace(scratch, mounts)
-    elif mounts:
-        _mount_in_new_namespace(scratch, mounts)
+    if mounts and not (main_pid and _join_container(main_pid)):
+        try:
+            _mount_in_new_namespace(Path(scratch), mounts)
+        except OSError:
+            # Without its service account, the program can still authenticate with $KUBECONFIG.
+            if list(mounts) != [Path(os.path.realpath(ACCOUNT_PATH))]:
+                raise
     if directory:
         os.chdir(directory)
     # An ignored signal stays ignored after exec. Python ignores SIGPIPE, and nohup SIGHUP.
     for number in signal.valid_signals():
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, signal.SIG_DFL)
-    os.execvp(program[0], program)  # noqa: S606  # the user configured this program
+    try:
+        os.execvp(program[0], program)  # noqa: S606  # the user configured this program
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, program[0]) from None
+
+
+def _join_container(pid: str) -> bool:
+    """Returns False if the container's first process is gone, or forbids access to its namespaces."""
+    try:
+        while _is_starting(pid):  # a postStart hook can overtake the launcher of its container
+            time.sleep(0.002)
+        directory = Path("/proc/self/cwd").readlink()
+        _enter_namespaces_of(pid)
+    except OSError:
+        return False
+    with suppress(OSError):
+        os.chdir(f"/proc/{pid}/cwd")
+    with suppress(OSError):  # a process can have a working directory that it can't reach by its path
+        os.chdir(directory)
+    return True
+
+
+def _is_starting(pid: str) -> bool:
+    if Path(f"/proc/{pid}/exe").readlink() != Path("/proc/self/exe").readlink():
+        return False
+    words = Path(f"/proc/{pid}/cmdline").read_bytes()  # empty in the middle of an exec
+    return not words or os.fsencode(f"\0{sys.argv[0]}\0run\0") in words
+
+
+def _enter_namespaces_of(pid: str) -> None:
+    paths = {Path(f"/proc/{pid}/ns/{kind}"): f"/proc/self/ns/{kind}" for kind in ("user", "mnt")}
+    others = [os.open(path, os.O_RDONLY) for path, own in paths.items() if not path.samefile(own)]
+    for descriptor in others:
+        _call_libc("setns", descriptor, 0)
 
 
 def _store_mark() -> None:
@@ -97,7 +156,8 @@ def _call_libc(name: str, *arguments: object, subject: object = "") -> None:
     """Calls a function of the C library. Raises OSError."""
     if getattr(_load_libc(), name)(*arguments) != 0:
         number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number), f"{name} {subject}".strip())
+        message = "; ".join(filter(None, (os.strerror(number), _CAUSES.get((name, number)))))
+        raise OSError(number, message, f"{name} {subject}".strip())
 
 
 def _mount(source: str | Path, target: str | Path, flags: int, kind: bytes = b"") -> None:
@@ -126,16 +186,41 @@ def _enter_new_mount_namespace() -> None:
 
 def _mount_in_new_namespace(scratch: Path, mounts: _Mounts) -> None:
     _enter_new_mount_namespace()
+    _replace_process_tools()
     sources = {target: _pin(source) for target, (source, _) in mounts.items()}
+    scratch = Path(_pin(scratch.parent), scratch.name)
     own = Path("/proc/self/cwd")
     directory, pinned_directory = own.readlink(), _pin(own)
     for parent, targets in group_missing_paths(list(mounts)).items():
         _cover_with_copy(parent, scratch, {each: sources[each] for each in targets})
-    for target, (_, is_read_only) in mounts.items():
-        _bind(sources[target], target, is_read_only=is_read_only)
+    for target, (_, mode) in mounts.items():
+        _bind(sources[target], target, is_read_only=mode == "ro")
+        # The node creates mount points in volumes, but not among the user's files.
+        inner = [each for each in mounts if is_below(each, target)]
+        for parent, targets in group_missing_paths(inner).items():
+            origin = Path(sources[target], parent.relative_to(target))
+            _cover_with_copy(parent, scratch, {each: sources[each] for each in targets}, origin)
     with suppress(OSError):  # a process can have a working directory that it can't reach by its path
         os.chdir(pinned_directory)
         os.chdir(directory)
+
+
+def _replace_process_tools() -> None:
+    """Mounts the wrappers of pgrep and its relatives over the originals, for scripts that bypass PATH."""
+    if tools := os.environ.get(TOOLS_VARIABLE):
+        with suppress(OSError):
+            originals = {each: each.resolve() for each in Path(tools, "originals").iterdir()}
+            _mount("tmpfs", Path(tools, "originals"), 0, b"tmpfs")
+            for place, original in originals.items():
+                place.touch()
+                _bind(original, place)
+            for place, original in originals.items():
+                if original.name != "busybox":
+                    _bind(Path(tools, "bin", place.name), original)
+
+
+def is_below(path: Path, directory: Path) -> bool:
+    return str(path).startswith(f"{directory}/")
 
 
 def find_existing_path(path: Path) -> Path:
@@ -146,11 +231,14 @@ def find_existing_path(path: Path) -> Path:
 def group_missing_paths(targets: list[Path]) -> dict[Path, list[Path]]:
     """Maps the host's directories, outer ones first, to the mount points that they lack."""
     groups: dict[Path, list[Path]] = {}
-    mounted = set(targets)
-    for target in targets:
-        if mounted.isdisjoint(target.parents) and (existing := find_existing_path(target)) != target:
+    for target in select_outermost(targets):
+        if (existing := find_existing_path(target)) != target:
             groups.setdefault(existing, []).append(target)
     return dict(sorted(groups.items()))
+
+
+def select_outermost(targets: list[Path]) -> list[Path]:
+    return [target for target in targets if not any(is_below(target, each) for each in targets)]
 
 
 def create_mount_point(place: Path, source: str | Path) -> None:
@@ -161,17 +249,20 @@ def create_mount_point(place: Path, source: str | Path) -> None:
         place.touch()
 
 
-def _cover_with_copy(directory: Path, scratch: Path, sources: dict[Path, str]) -> None:
-    """The copy is read-only, because a new file in it would be lost."""
+def _cover_with_copy(
+    directory: Path, scratch: Path, sources: dict[Path, str], origin: Path | None = None
+) -> None:
+    """The copy is read-only, because a new file in it would be lost. ``origin`` is the directory's place on the
+    host, if it is in a mount.
+    """
     _mount("tmpfs", scratch, 0, b"tmpfs")
     _mount("none", scratch, _UNBINDABLE)  # or the copy could contain itself
     scratch.chmod(0o1777)
     if os.access(directory, os.X_OK):
-        _copy_entries(directory, scratch)
+        _copy_entries(directory, scratch, origin)
     for target, source in sources.items():
         create_mount_point(scratch / target.relative_to(directory), source)
-    # Released programs write PID files to the copy of /run that the service account needs.
-    if list(sources) != [Path(os.path.realpath(ACCOUNT_PATH))]:
+    if not directory.is_relative_to(PRIVATE_DIR):
         _mount("none", scratch, _REMOUNT | _BIND | _READ_ONLY)
     _mount("none", scratch, _PRIVATE)
     copy = _pin(scratch)
@@ -180,24 +271,28 @@ def _cover_with_copy(directory: Path, scratch: Path, sources: dict[Path, str]) -
         _call_libc("chroot", copy.encode())
 
 
-def _copy_entries(directory: Path, copy: Path) -> None:
+def _copy_entries(directory: Path, copy: Path, origin: Path | None) -> None:
     # The host replaces files such as /etc/resolv.conf and /run/docker.sock, and a bind mount would keep the old one.
     # Further down, files are mounted, because interpreters look for modules beside a symlink's target.
-    links_files = len(directory.parents) == 1
-    original = copy / ORIGINAL_DIR_NAME
-    if links_files:
-        original.mkdir()
-        _bind(directory, original)
-    for entry in os.scandir(directory):
-        place = copy / entry.name
+    entries = list(os.scandir(directory))
+    links_files = len(directory.parents) == 1 and origin is None
+    if links_files and entries:
+        (copy / _ORIGINAL_DIR_NAME).mkdir()
+        _bind(directory, copy / _ORIGINAL_DIR_NAME)
+    for entry in entries:
+        place, source = copy / entry.name, entry.path
         with suppress(FileNotFoundError, FileExistsError, PermissionError):  # it is gone, or out of reach
             if entry.is_symlink():
-                place.symlink_to(Path(entry).readlink())
+                source = f"{origin}/{entry.name}"
+                leads_out_of_mount = origin and Path(source).exists() and not Path(entry).exists()
+                if not leads_out_of_mount:
+                    place.symlink_to(Path(entry).readlink())
+                    continue
             elif links_files and not entry.is_dir():
-                place.symlink_to(f"{ORIGINAL_DIR_NAME}/{entry.name}")
-            else:
-                create_mount_point(place, entry.path)
-                _bind(entry.path, place)
+                place.symlink_to(f"{_ORIGINAL_DIR_NAME}/{entry.name}")
+                continue
+            create_mount_point(place, source)
+            _bind(source, place)
 
 
 def _bind(source: str | Path, target: Path, *, is_read_only: bool = False) -> None:
@@ -216,18 +311,15 @@ def _remount(pid: str, mounts: _Mounts) -> None:
     if Path(f"/proc/{pid}/ns/mnt").samefile("/proc/self/ns/mnt"):
         return
     current = {source: Path(source).stat() for source, _ in mounts.values()}
-    for kind in ("user", "mnt"):
-        namespace = Path(f"/proc/{pid}/ns/{kind}")
-        if not namespace.samefile(f"/proc/self/ns/{kind}"):
-            _call_libc("setns", os.open(namespace, os.O_RDONLY), 0)
-    for target, (source, is_read_only) in mounts.items():
-        if os.path.samestat(current[source], target.stat()):
+    _enter_namespaces_of(pid)
+    for target, (source, mode) in mounts.items():
+        if mode == "own" or os.path.samestat(current[source], target.stat()):
             continue
         if not os.path.samestat(current[source], Path(source).stat()):
             sys.exit(f"another mount hides {source}")
         with suppress(OSError):  # an inner mount has gone with the outer one
             _call_libc("umount2", bytes(target), _DETACH)
-        _bind(source, target, is_read_only=is_read_only)
+        _bind(source, target, is_read_only=mode == "ro")
 
 
 if __name__ == "__main__":

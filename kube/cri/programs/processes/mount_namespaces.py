@@ -1,10 +1,12 @@
 """Runs the ``launcher`` for its two other tasks: to try whether it may mount, and to mount restored volumes again."""
 
 import asyncio
+import os
 import subprocess
 import sys
 from pathlib import Path
 
+from kube.api.types.core_v1 import Pod
 from kube.base.process.child import communicate_or_kill, start_process
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs.processes.api_access import build_launcher_command
@@ -17,15 +19,32 @@ class MountPlanner:
         self._obstacle: str | None = None
         self._trying = asyncio.Lock()
 
-    async def plan(self, rule: ImageRule, container: ContainerConfig, pod_dir: Path) -> MountPlan:
+    async def plan(
+        self, rule: ImageRule, container: ContainerConfig, pod: Pod | None, pod_dir: Path
+    ) -> MountPlan:
         """The first container with a volume tries a mount, because the result decides its arguments. Raises OSError."""
+        unsupported = [] if pod is None else _list_unsupported_paths(pod, container)
         if not rule.mount_volumes:
-            return MountPlan(rule, container, "the rule has mountVolumes: false")
-        if rule.mounts or list_volumes(container):
+            return MountPlan(rule, container, "the rule has mountVolumes: false", unsupported)
+        if rule.mounts or unsupported or list_volumes(container):
             async with self._trying:
                 if self._obstacle is None:
                     self._obstacle = await _find_obstacle(pod_dir)
-        return MountPlan(rule, container, self._obstacle or "")
+        return MountPlan(rule, container, self._obstacle or "", unsupported)
+
+
+def _list_unsupported_paths(pod: Pod, container: ContainerConfig) -> list[str]:
+    """Returns the mount paths that the kubelet has left out, and at which the host has unrelated files."""
+    host_paths = {each.name: Path(each.host_path.path) for each in pod.spec.volumes if each.host_path}
+    provided = {Path(each.container_path) for each in container.mounts}
+    specs = (*pod.spec.init_containers, *pod.spec.containers)
+    mounts = (mount for spec in specs if spec.name == container.name for mount in spec.volume_mounts)
+    paths = {Path("/", each.mount_path): host_paths.get(each.name) for each in mounts}
+    return [
+        path.as_posix()
+        for path, source in paths.items()
+        if path not in provided and path != source and os.path.exists(path)  # noqa: PTH110  # os.path.exists never raises
+    ]
 
 
 async def _find_obstacle(pod_dir: Path) -> str:

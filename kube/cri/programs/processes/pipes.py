@@ -33,16 +33,11 @@ class OutputCopy:
         ]
 
     def start_for_client(self, write: WriteOutput) -> None:
-        """Kills the process if the client disconnects."""
-
         async def copy(reader: asyncio.StreamReader, name: Stream) -> None:
             while data := await reader.read(1 << 16):
                 self._pending_writes += 1
                 try:
                     await write(data, name)
-                except ConnectionError:
-                    self._process.kill()
-                    return
                 finally:
                     self._pending_writes -= 1
 

@@ -9,9 +9,10 @@ from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs import entry_points
 from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
-from kube.cri.programs.processes import hook_setup
+from kube.cri.programs.processes import hook_setup, process_tools
 from kube.cri.programs.processes.mount_plan import MountPlan
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.proxies import exempt_services_from_proxy
 from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path
 from kube.cri.programs.rules import ImageRule
 
@@ -59,6 +60,10 @@ class ProcessSpec:
             self.environment["PYTHONPATH"] = hook_setup.build_python_path(self.environment)
             self.is_hooked = hook_setup.is_python_command([mounts.locate(self.command[0]), *self.command[1:]])
 
+    def use_process_tools(self, folder: Path) -> None:
+        self.environment |= process_tools.build_tools_variables(folder, self.environment)
+        self.command = process_tools.substitute_wrapper(self.command, self.environment)
+
     def _ensure_directory(self) -> str:
         rule = self._rule
         for path in filter(None, (choose_working_dir(rule, self._container), rule.working_dir)):
@@ -96,7 +101,7 @@ class ProcessSpec:
         )
         of_rule = PortAndPathRewriter((), int, self._rule_folders).rewrite_environment(of_rule)
         variables = entry_points.build_base_environment(rule, os.environ) | own | of_rule
-        return variables | self.mounts.build_variables(variables)
+        return variables | exempt_services_from_proxy(variables)
 
     def _choose_variable_port(self, port: int) -> int:
         """A server's image also runs its clients. ``PGPORT: $(POD_PORT_5432)`` must not misdirect ``psql -h db``."""
@@ -148,7 +153,8 @@ class ProcessSpec:
     def build_exec_command(self, words: Sequence[str], host_port: Callable[[int], int]) -> list[str]:
         """Adapts the command of a probe or a hook. ``host_port`` must not move a port that is already in use."""
         adapted = self._rewriter.with_port(host_port).rewrite_arguments(words)
-        return resolve_command((), adapted, self.environment, self.directory, self.mounts.locate)
+        command = resolve_command((), adapted, self.environment, self.directory, self.mounts.locate)
+        return process_tools.substitute_wrapper(command, self.environment)
 
     def describe_rewriting(self) -> tuple[str, bool]:
         """Returns the message of the pod's Event, and whether it is a warning. Values may be secret, so it has none."""
@@ -162,7 +168,7 @@ class ProcessSpec:
             names = ", ".join(f"{name} ({why})" if why else name for name, why in skipped.items())
             parts.append(
                 f"Not rewritten, although they name a Service: {names}. If one is an address, set it in the "
-                "rule's environment, with $(NAME_SERVICE_HOST) and $(NAME_SERVICE_PORT)."
+                "rule's environment, with $(NAME_SERVICE_HOST) and $(NAME_SERVICE_PORT), or use --runtime process."
             )
         return " ".join(parts), any(skipped.values())
 

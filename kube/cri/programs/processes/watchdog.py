@@ -38,6 +38,10 @@ class Watchdog:
             self._directories.add(directory)
             self._send(f"d{directory}")
 
+    def watch_mount_point(self, path: Path) -> None:
+        if "\n" not in str(path):
+            self._send(f"m{path}")
+
     def watch_process(self, pid: int, mark: int) -> None:
         self._send(f"+{pid} {mark}")
 
