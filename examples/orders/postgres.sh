@@ -1,7 +1,17 @@
-# Stands in for the entry point of the image postgres. Arguments go to the server.
+# Stands in for the entry point of the image postgres. Usage: postgres.sh [-h ADDRESS] [the pod's args]
 # It takes PGDATA, POSTGRES_HOST_AUTH_METHOD, and POSTGRES_USER, _PASSWORD, _DB and _INITDB_ARGS, these four also with
 # _FILE. Volumes may be at /var/lib/postgresql, /var/lib/postgresql/data and /docker-entrypoint-initdb.d.
 set -eu
+
+if [ "${1:-}" = -h ]; then
+    export LISTEN_ADDRESS="$2"
+    shift 2
+fi
+case ${1:-} in
+    postgres) shift ;;
+    "" | -*) ;;
+    *) exec "$@" ;;
+esac
 
 # Prints the directory for the data, and then the init scripts. The default nodes list their volumes in a variable.
 find_files() {
@@ -50,11 +60,14 @@ run_sql() {
 create_database() (
     method=${POSTGRES_HOST_AUTH_METHOD:-scram-sha-256}
     [ "$method" = trust ] || : "${POSTGRES_PASSWORD:?set it, or POSTGRES_HOST_AUTH_METHOD=trust}"
+    # The image trusts localhost. On the default nodes, that would include all Services and all users of this machine.
+    loopback_method=trust
+    [ -z "${KUBE_PROGRAM_CONTROL:-}" ] || loopback_method=$method
     export PGDATA="$1" PGHOST="$(mktemp -d)"
     trap 'rm -r "$PGHOST"' EXIT
     printf '%s\n' "${POSTGRES_PASSWORD:-unused}" >"$PGHOST/password"
     eval 'initdb --username "$POSTGRES_USER" --pwfile "$PGHOST/password" --encoding UTF8' \
-        '--auth-local trust --auth-host "$method"' "${POSTGRES_INITDB_ARGS:-}"
+        '--auth-local trust --auth-host "$loopback_method"' "${POSTGRES_INITDB_ARGS:-}"
     echo "host all all all $method" >>"$PGDATA/pg_hba.conf"
     pg_ctl start --options "-h '' -k '$PGHOST'"
     [ "$POSTGRES_DB" = postgres ] || createdb --username "$POSTGRES_USER" -- "$POSTGRES_DB"
@@ -81,6 +94,12 @@ FOUND_FILES=${FOUND_FILES:-$(find_files)}
 PGDATA=$(printf '%s\n' "$FOUND_FILES" | head -n 1)
 export POSTGRES_USER POSTGRES_DB FOUND_FILES PGDATA
 
+# This lets psql -h localhost in the pod work without a password there too. Only a HOME that the cluster made is used.
+if [ -n "${KUBE_PROGRAM_CONTROL:-}" ] && [ "${HOME%.home}" != "$HOME" ] && [ ! -e "$HOME/.pgpass" ]; then
+    password=$(printf %s "${POSTGRES_PASSWORD:-}" | sed 's/[\\:]/\\&/g')
+    (umask 077; printf '%s:*:*:*:%s\n' localhost "$password" 127.0.0.1 "$password" >"$HOME/.pgpass") 2>/dev/null || true
+fi
+
 # Postgres refuses to run as root. If only root can reach the volume, it just gets another ID.
 if [ "$(id -u)" = 0 ]; then
     as_user="setpriv --reuid 65534 --regid 65534 --clear-groups"
@@ -99,10 +118,8 @@ if [ ! -d "$PGDATA" ]; then
     mv "$PGDATA.new" "$PGDATA"
 fi
 chmod 0700 "$PGDATA"  # an fsGroup adds permissions that Postgres refuses
-# A pod's args may begin with the name of the program.
-for argument; do
-    shift
-    [ "$argument" = postgres ] || set -- "$@" "$argument"
-done
+[ -z "${LISTEN_ADDRESS:-}" ] || set -- -h "$LISTEN_ADDRESS" "$@"
+sockets=/tmp
+[ -w "$sockets" ] || sockets=
 # SIGINT is the image's STOPSIGNAL. After SIGTERM, Postgres would wait for all of its clients.
-supervise INT postgres -c unix_socket_directories= "$@"
+supervise INT postgres -c unix_socket_directories="$sockets" -c unix_socket_permissions=0700 "$@"

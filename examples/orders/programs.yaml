@@ -6,7 +6,7 @@ postgres:
   hostImage: true
   command: sh postgres.sh -h $(POD_HOST)
   environment:
-    # Probes such as pg_isready find the server by these. Remove PGHOST if a pod of this image sets its own.
-    PGHOST: 127.0.0.1
+    # psql and pg_isready find the server's socket by these. Remove PGHOST if a pod of this image sets its own.
+    PGHOST: /tmp
     PGPORT: $(POD_PORT_5432)
-redis: host-image redis-server --bind $(POD_HOST) --port 6379 --protected-mode no --dir /data
+redis: {hostImage: true, command: "sh redis.sh $(POD_HOST) $(POD_PORT_6379) /data"}

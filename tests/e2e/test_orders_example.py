@@ -13,6 +13,7 @@ import aiohttp
 import pytest
 
 from kube import Cluster
+from tests.cri.programs.workloads import build_pod
 from tests.e2e.harness import missing
 
 pytestmark = pytest.mark.long
@@ -99,6 +100,40 @@ async def test_the_same_rules_work_on_real_nodes(real_node):
         async with customer.ordering(address):
             pass
         assert await customer.list_unshipped(address) == []
+
+
+@pytest.mark.parametrize("runtime", ["simulated", "process"])
+async def test_the_rules_take_what_the_images_take(request, runtime):
+    if runtime == "process":
+        request.getfixturevalue("real_node")
+    probe = {"periodSeconds": 1, "timeoutSeconds": 60}
+    variables = [{"name": "POSTGRES_USER", "value": "shop"}, {"name": "POSTGRES_PASSWORD", "value": "a:b"}]
+    query = ["psql", "-w", "-U", "shop", "-Atc", "select 1"]
+    pods = [
+        build_pod(
+            "db",
+            image="postgres",
+            env=variables,
+            args=["postgres", "-c", "fsync=off"],
+            readinessProbe={"exec": {"command": query}, **probe},
+        ),
+        build_pod(
+            "cache",
+            image="redis",
+            args=["redis-server", "--appendonly", "yes"],
+            readinessProbe={"exec": {"command": ["redis-cli", "ping"]}, **probe},
+        ),
+    ]
+    async with Cluster(
+        programs="programs.yaml", manifests=pods, runtime=runtime, dns_upstreams=()
+    ) as cluster:
+        for name in ("db", "cache"):
+            await cluster.client.wait_for("pod", name, timeout=SECONDS)
+        assert (await cluster.client.exec("db", [*query, "-h", "localhost"])).stdout == "1\n"
+        assert (await cluster.client.exec("cache", "redis-cli config get appendonly")).stdout.split()[
+            1
+        ] == "yes"
+    assert not list(EXAMPLE.glob("appendonly*"))
 
 
 @asynccontextmanager
