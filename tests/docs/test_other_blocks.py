@@ -40,6 +40,7 @@ TESTED_IN = {
             "program-rules: shop/web:",
             "programs: DATA_DIR",
             "programs: MENU_URL",
+            "programs: sh redis.sh",
         ),
         *("scenario-files: time,duration", "scenarios: adopt:", "scripted-pods: owner:"),
         *("simulation-model: DeviceClass", "store: aesgcm", "commands: duration:"),
@@ -239,3 +240,10 @@ async def test_the_rollback_script_removes_only_the_managers_of_the_new_version(
         found = await cluster.client.list(CronJob)
     assert [[entry.manager for entry in each.metadata.managed_fields] for each in found] == [["v1"], []]
     assert [list(each.spec) for each in found] == [["v1", "v3"], ["v3"]]
+
+
+def test_the_rules_for_postgres_and_redis_are_those_of_the_tested_example():
+    example = yaml.decode((REPOSITORY / "examples/orders/programs.yaml").read_bytes())
+    assert yaml.decode(read_block("programs: sh redis.sh")) == {
+        name: example[name] for name in ("postgres", "redis")
+    }
