@@ -13,6 +13,7 @@ import msgspec
 
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ConflictError, get_error_source
+from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.cluster.manifest_changes import (
@@ -28,6 +29,7 @@ from kube.cluster.manifest_changes import (
 from kube.cluster.start import StartupTaskRunner
 from kube.sdk import manifest_reader, manifests
 from kube.sdk.client import Client
+from kube.sdk.lenient_apply import LenientApplyClient
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 from kube.store.errors import NoSpaceError
 from kube.store.kv import Store
@@ -66,8 +68,14 @@ class ManifestRecord(NamedTuple):
         return b"%s/%s" % (_DIGESTS_KEY, self.place.encode())
 
 
-def read_manifests(source: Any) -> list[ManifestItem]:
-    return merge_definitions(manifest_reader.read_manifests(source))
+async def read_manifests(source: Any) -> list[ManifestItem]:
+    read = partial(manifest_reader.read_manifests, source)
+    return await run_in_thread(read) if manifest_reader.is_slow_to_read(source) else read()
+
+
+async def apply_to_new_store(client: Client, source: Any) -> None:
+    items: list[Any] = merge_definitions(await read_manifests(source))
+    await LenientApplyClient(client, is_first_apply=True).apply(items)
 
 
 class ManifestUpdate:
@@ -78,9 +86,9 @@ class ManifestUpdate:
     """
 
     def __init__(self, client: Client, record: ManifestRecord, source: Any, *, kubectl: str = "") -> None:
-        self._client = client
+        self._client = LenientApplyClient(client)
         self._record = record
-        self._all_items = read_manifests(source)
+        self._all_items = merge_definitions(manifest_reader.read_manifests(source))
         self._items: list[Any] = list(self._all_items)
         self._kubectl = kubectl
         self._webhook_error: ApiError | None = None

@@ -7,15 +7,12 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.cluster.cluster import Cluster
 from kube.cluster.shutdown import join_names
-
-if TYPE_CHECKING:
-    from kube.sdk.client import Client
 
 _UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
 """As ``shutdown_grace_period``, this leaves only the pods' own grace periods."""
@@ -33,11 +30,6 @@ class ForegroundCluster(Cluster):
     def __init__(self, kubectl: str, **settings: Any) -> None:
         super().__init__(**settings | {"shutdown_grace_period": _UNLIMITED_SECONDS})
         self._kubectl = kubectl
-
-    def _create_manifest_client(self) -> "Client":
-        from kube.sdk.lenient_apply import LenientApplyClient  # noqa: PLC0415  # lazy import: only --filename needs it
-
-        return LenientApplyClient(self.client)
 
     async def stop(self) -> None:
         async with TaskOwner("progress of the shutdown") as tasks:
