@@ -48,9 +48,10 @@ class SimulatedProcesses:
         if limit and (full := behaviour.memory_usage.first_time_above(limit)) < run_time:
             run_time, code, reason = full, KILLED_EXIT_CODE, OOM_KILLED
         if run_time < FOREVER:
+            age = self._clock.now() - container.status.started_at
             due = container.status.started_at + run_time
             container.timer = self._after(
-                max(due - self._clock.now(), 0.0), lambda: self.exit_and_notify(container, code, reason, due)
+                max(run_time - age, 0.0), lambda: self.exit_and_notify(container, code, reason, due)
             )
 
     def mark_exited(
