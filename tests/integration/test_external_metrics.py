@@ -195,7 +195,8 @@ async def test_metrics_are_discovered_authorized_and_printed_over_https():
         verbs = {each["name"]: each["verbs"] for each in (await get(""))["resources"]}
         assert verbs == {"other": ["get"], "queue": ["get"]}
         # Otherwise, kubectl shows the same metric for both names.
-        assert len({each["kind"] for each in (await get(""))["resources"]}) == 2
+        kinds = {each["kind"] for each in (await get(""))["resources"]}
+        assert kinds == {"ExternalMetricValue", "ExternalMetricValue-other"}
         assert (await get("/namespaces/default/other"))["code"] == 403
         (item,) = (await get("/namespaces/default/queue"))["items"]
         assert (item["metricLabels"], item["value"]) == ({"of": "mail"}, "100m")

@@ -77,12 +77,12 @@ class MetricValues(Resource, frozen=True, kw_only=True):
     """
 
     place: str = ""
-    has_siblings: bool = False
+    has_own_kind: bool = False
 
     @property
     def discovery_kind(self) -> str:
         """Each metric needs its own, because kubectl maps a resource to its kind and back."""
-        return f"{self.kind}-{self.place}" if self.has_siblings else self.kind
+        return f"{self.kind}-{self.place}" if self.has_own_kind else self.kind
 
     @property
     def discovery_verbs(self) -> tuple[str, ...]:

@@ -34,10 +34,9 @@ class ExternalMetricsRest:
 
     def iter_resources(self) -> Iterator[ResourceHandlers]:
         """In this API, each metric is a resource."""
-        for name in self._functions:
-            resource = replace(
-                EXTERNAL_METRICS, plural=name, place=name, has_siblings=len(self._functions) > 1
-            )
+        for number, name in enumerate(self._functions):
+            # The first keeps the kind of the values, because kubectl prints no YAML for an unknown kind.
+            resource = replace(EXTERNAL_METRICS, plural=name, place=name, has_own_kind=number > 0)
             yield ResourceHandlers(resource=resource, rest=self)
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:

@@ -11,6 +11,7 @@ from kube.actors import Actor, Restart
 from tests.cluster.harness import on_virtual_time
 from tests.cluster.health.test_cluster_health import build_object, crash, create_cluster, hang
 from tests.e2e.harness import REPOSITORY
+from tests.work import record_calls
 
 pytestmark = pytest.mark.long
 
@@ -347,3 +348,19 @@ async def test_an_exception_cannot_forge_a_line_or_move_the_cursor():
         (alarm,) = (await sample(cluster, 5))[-1]
     assert "all is well" in alarm
     assert alarm.isprintable()
+
+
+@on_virtual_time
+async def test_the_cost_of_a_check_grows_linearly_with_services_without_pods():
+    async def count_calls(numbers):
+        for name in (f"web{number}" for number in numbers):
+            service = build_object("Service", name, spec={"selector": {"app": name}, "ports": [{"port": 80}]})
+            await cluster.client.apply([build_workload(name=name, replicas=0), service])
+        await sample(cluster, 61)
+        with record_calls() as calls:
+            await cluster.health()
+        return len(calls)
+
+    async with create_cluster() as cluster:
+        none, few, many = [await count_calls(each) for each in ((), range(20), range(20, 100))]
+    assert many - none < 6 * (few - none)
