@@ -16,6 +16,8 @@ class LenientApplyClient(Client):
     def __init__(self, client: Client, *, is_first_apply: bool = False) -> None:
         """With ``is_first_apply``, no object was replaced earlier, which saves a request for each."""
         super().__init__(client.transport, resources=lambda: client.resources, clock=client.clock)
+        # The given client must wait for the CRDs that this one writes.
+        self._kinds = client._kinds  # noqa: SLF001  # the base class
         self._is_first_apply = is_first_apply
 
     async def _patch_target(self, kind: Any, patch: Any, **options: Any) -> Any:

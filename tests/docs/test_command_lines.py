@@ -13,7 +13,7 @@ import pytest
 from benchmarks.harness import load
 from kube.bench.harness import parse
 from kube.cli.bench import run
-from kube.cli.bench.sides import join_up_options
+from kube.cli.bench.sides import join_up_options, split_by_file
 from kube.cli.main import kube
 from tests.docs.test_documents import DOCUMENTS, blocks
 from tests.docs.test_manual import prose
@@ -36,7 +36,8 @@ def split_command_lines(text: str) -> Iterator[list[str]]:
 
 def parse_bench(arguments: list[str]) -> None:
     if arguments[:1] == ["run"]:
-        parse("run", run, join_up_options(arguments[1:]))
+        for each in split_by_file(join_up_options(arguments[1:])):
+            parse("run", run, each)
     else:
         parse(arguments[0], load(arguments[0]), arguments[1:])
 

@@ -21,6 +21,7 @@ from kube.cli.simulate.command import simulate
 from kube.cli.up.sources import read_manifests as read_for_kube_up
 from kube.sdk.convert import to_dict
 from kube.shake.manifests import apply_setup_manifests
+from tests.bench.manifests import obj, page_crd
 from tests.e2e.harness import first_kubectl, missing
 from tests.platforms.home import home_variables
 
@@ -201,6 +202,14 @@ def test_the_client_stays_strict(form, request):
                 await cluster.client.apply(source)
 
     asyncio.run(apply())
+
+
+def test_a_crd_of_the_manifests_can_be_used_at_once():
+    async def start():
+        async with Cluster(manifests=page_crd()) as cluster:
+            assert await cluster.client.create(obj("Page"))
+
+    asyncio.run(start())
 
 
 def test_a_download_does_not_block_the_hosts_loop():
