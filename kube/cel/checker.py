@@ -19,8 +19,15 @@ from kube.cel.types import (
     type_of,
     type_parameter,
 )
-from kube.cel.unification import TypeParameterBindings, most_general_type, substitute_type_parameters
+from kube.cel.unification import (
+    TypeParameterBindings,
+    limit_type_size,
+    most_general_type,
+    substitute_type_parameters,
+)
 from kube.cel.values import type_of as type_of_value
+
+_LOOKUPS_PER_NODE: Final = 100
 
 
 class Checker:
@@ -47,7 +54,8 @@ class Checker:
         return self.issues
 
     def check(self, node: syntax.Node) -> Type:
-        node.type = _CHECKERS_BY_NODE_TYPE[type(node)](self, node)
+        self.bindings.lookups_left += _LOOKUPS_PER_NODE
+        node.type = limit_type_size(_CHECKERS_BY_NODE_TYPE[type(node)](self, node))
         self.nodes.append(node)
         return node.type
 
@@ -168,7 +176,7 @@ class Checker:
         """Returns the overload's signature, with each type parameter replaced by a new type variable."""
         if not overload.parameters:
             return overload.arguments, overload.result
-        fresh = {name: self.new_type_variable() for name in overload.parameters}
+        fresh = TypeParameterBindings({name: self.new_type_variable() for name in overload.parameters})
         return tuple(
             substitute_type_parameters(fresh, argument) for argument in overload.arguments
         ), substitute_type_parameters(fresh, overload.result)

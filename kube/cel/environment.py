@@ -28,6 +28,7 @@ from kube.cel.library import functions as library
 from kube.cel.syntax.parser import parse
 from kube.cel.syntax.tree import Node
 from kube.cel.types import Type
+from kube.cel.unification import TypesTooComplexError
 from kube.cel.validators import validate_literals
 
 PER_CALL_LIMIT: Final = 1_000_000
@@ -155,6 +156,8 @@ class Environment:
             step = planner.plan_node(tree)
         except RecursionError:
             raise build_compile_error(source, [CompileIssue(-1, "max recursion depth exceeded")]) from None
+        except TypesTooComplexError as error:
+            raise build_compile_error(source, [CompileIssue(-1, str(error))]) from None
         except EvaluationError as error:
             raise ConstantFoldingError(str(error)) from None
         return Program(tree, step, list(self.variables), planner.size)

@@ -21,8 +21,12 @@ def enforce_work_limit(steps: int) -> None:
 
 
 def count_nested_elements(value: Any, known: dict[int, int] | None = None) -> int:
-    """Counts the elements of a list or map recursively. A list that appears several times is counted each time."""
-    if isinstance(value, (str, bytes)) or not isinstance(value, (Mapping, Sequence)):
+    """Counts the elements of a list or map recursively. A list that appears several times is counted each time,
+    and so are every ten characters of a string.
+    """
+    if isinstance(value, (str, bytes)):
+        return 1 + len(value) // 10
+    if not isinstance(value, (Mapping, Sequence)):
         return 1
     known = {} if known is None else known
     if id(value) not in known:

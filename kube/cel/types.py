@@ -51,7 +51,7 @@ class Type:
     - ``max_elements``, ``min_size``: the maximum length and the minimum JSON bytes, for cost estimation.
     """
 
-    __slots__ = ("convert", "fields", "kind", "max_elements", "min_size", "name", "parameters")
+    __slots__ = ("convert", "fields", "kind", "max_elements", "min_size", "name", "parameters", "size")
 
     def __init__(
         self,
@@ -67,6 +67,8 @@ class Type:
         self.kind = kind
         self.name = name
         self.parameters = parameters
+        self.size: int = 1 + sum([each.size for each in parameters]) if parameters else 1
+        """The number of names in the type's text."""
         self.fields = {} if fields is None else fields
         self.convert = convert
         self.max_elements = max_elements

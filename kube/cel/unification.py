@@ -1,6 +1,6 @@
 """Type unification: checks whether types are compatible, and binds the type parameters of a call."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.cel.types import DYN, Kind, Type
@@ -8,6 +8,13 @@ from kube.cel.types import DYN, Kind, Type
 _NULLABLE: Final = (Kind.OPAQUE, Kind.OBJECT, Kind.DURATION, Kind.TIMESTAMP)
 _WILDCARD_KINDS: Final = (Kind.DYN, Kind.ERROR)
 _PARAMETERIZED_KINDS: Final = (Kind.LIST, Kind.MAP, Kind.OPAQUE)
+_MAX_TYPE_SIZE: Final = 600
+"""A larger type counts as `dyn`. Each link of ``.map(a, {a: a})`` doubles a type, and the time to check it."""
+_BASE_LOOKUPS: Final = 100_000
+
+
+class TypesTooComplexError(Exception):
+    pass
 
 
 class TypeParameterBindings(dict[str, Type]):
@@ -16,6 +23,14 @@ class TypeParameterBindings(dict[str, Type]):
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         self._changes: list[tuple[str, Type | None]] = []
+        self.lookups_left = _BASE_LOOKUPS
+
+    def look_up(self, name: str) -> Type | None:
+        """Raises TypesTooComplexError, because parameters that are bound to each other can hide a type of any size."""
+        self.lookups_left -= 1
+        if self.lookups_left < 0:
+            raise TypesTooComplexError("the types of the expression are too complex")
+        return self.get(name)
 
     def bind(self, name: str, subject: Type) -> None:
         self._changes.append((name, self.get(name)))
@@ -37,11 +52,11 @@ class TypeParameterBindings(dict[str, Type]):
 
 
 def substitute_type_parameters(
-    bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = False
+    bindings: TypeParameterBindings, subject: Type, *, rest_dyn: bool = False
 ) -> Type:
     """Replaces the bound parameters in a type. If `rest_dyn` is true, unbound parameters become `dyn`."""
     if subject.kind is Kind.PARAMETER:
-        bound = bindings.get(subject.name)
+        bound = bindings.look_up(subject.name)
         if bound is not None:
             return substitute_type_parameters(bindings, bound, rest_dyn=rest_dyn)
         return DYN if rest_dyn else subject
@@ -53,7 +68,11 @@ def substitute_type_parameters(
     if all(map(_is_identical, replaced, subject.parameters)):
         # Nothing was substituted. A rebuilt type would lose any fields and limits that came from a schema.
         return subject
-    return Type(subject.kind, subject.name, replaced)
+    return limit_type_size(Type(subject.kind, subject.name, replaced))
+
+
+def limit_type_size(subject: Type) -> Type:
+    return subject if subject.size <= _MAX_TYPE_SIZE else DYN
 
 
 def _is_identical(left: object, right: object) -> bool:
@@ -110,7 +129,7 @@ def _try_bind_type_parameter(
     """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already bound)."""
     if subject == parameter:
         return True, True
-    bound = bindings.get(parameter.name)
+    bound = bindings.look_up(parameter.name)
     if bound is None:
         if _type_parameter_occurs_in(bindings, parameter, subject):
             return False, False
@@ -130,6 +149,6 @@ def _type_parameter_occurs_in(bindings: TypeParameterBindings, parameter: Type, 
     if parameter == within:
         return True
     if within.kind is Kind.PARAMETER:
-        bound = bindings.get(within.name)
+        bound = bindings.look_up(within.name)
         return bound is not None and _type_parameter_occurs_in(bindings, parameter, bound)
     return any(_type_parameter_occurs_in(bindings, parameter, inner) for inner in within.parameters)

@@ -114,15 +114,20 @@ REGEX_SEARCH_COST: Final = _build_cost_rule(
 )
 
 
-def _value_traversal_cost(value: Any) -> int:
+def _value_traversal_cost(value: Any, known: dict[int, tuple[int, object]]) -> int:
     """Returns the cost of traversing a whole value. Strings shorter than ten bytes cost nothing."""
     if isinstance(value, str):
         return len(value if value.isascii() else value.encode()) // 10
     if isinstance(value, bytes):
         return len(value) // 10
-    if isinstance(value, Mapping):
-        return sum(_value_traversal_cost(key) + _value_traversal_cost(found) for key, found in value.items())
-    return sum(map(_value_traversal_cost, value)) if isinstance(value, list) else 1
+    if not isinstance(value, (Mapping, list)):
+        return 1
+    if (
+        id(value) not in known
+    ):  # a small expression can build a list that contains another one a billion times
+        parts = [*value, *value.values()] if isinstance(value, Mapping) else value
+        known[id(value)] = sum(_value_traversal_cost(each, known) for each in parts), value
+    return known[id(value)][0]
 
 
 def _estimate_value_traversal(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
@@ -135,7 +140,7 @@ def _estimate_value_traversal(sizes: CostEstimator, value: Node, *_: Node) -> Es
 
 
 VALUE_TRAVERSAL_COST: Final = _build_cost_rule(
-    lambda value, *_: _value_traversal_cost(value), _estimate_value_traversal
+    lambda value, *_: _value_traversal_cost(value, {}), _estimate_value_traversal
 )
 
 

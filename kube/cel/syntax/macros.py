@@ -228,8 +228,10 @@ _COMPREHENSION_MACROS: Final = {
 _OPTIONAL_MACROS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 
-_MAX_COPIED_DEPTH: Final = 50
-"""``deepcopy`` takes about ten stack frames for each level of a tree."""
+_MAX_COPIED_NODES: Final = 50
+"""Kubernetes' cel-go copies the target of ``optMap``, so each link of a chain doubles the tree. Here a larger target
+is bound to a name instead, which gives the same result.
+"""
 
 
 def _expand_optional_map(
@@ -240,16 +242,17 @@ def _expand_optional_map(
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"
         raise MacroError(variable.position, message)
-    if syntax.is_deeper_than(target, _MAX_COPIED_DEPTH):
-        raise MacroError(position, "max recursion depth exceeded")
     make = _AstNodeFactory(position)
-    value = syntax.Call(position, "value", [], copy.deepcopy(target))
-    bound = _build_variable_binding_node(make, variable.name, value, body)
+    is_bound = syntax.has_more_nodes_than(target, _MAX_COPIED_NODES)
+    optional = syntax.Identifier(position, "@target") if is_bound else target
+    value = syntax.Call(position, "value", [], copy.deepcopy(optional))
+    mapped = _build_variable_binding_node(make, variable.name, value, body)
     if function == "optMap":
-        bound = make.build_call("optional.of", bound)
-    return make.build_call(
-        "_?_:_", syntax.Call(position, "hasValue", [], target), bound, make.build_call("optional.none")
+        mapped = make.build_call("optional.of", mapped)
+    result = make.build_call(
+        "_?_:_", syntax.Call(position, "hasValue", [], optional), mapped, make.build_call("optional.none")
     )
+    return _build_variable_binding_node(make, "@target", target, result) if is_bound else result
 
 
 def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.Node]) -> syntax.Node:

@@ -166,6 +166,14 @@ def is_deeper_than(tree: Node, depth: int) -> bool:
     return bool(level)
 
 
+def has_more_nodes_than(tree: Node, count: int) -> bool:
+    pending = [tree]
+    while pending and count:
+        pending += child_nodes(pending.pop())
+        count -= 1
+    return bool(pending)
+
+
 def child_nodes(node: Node) -> list[Node]:
     """Returns the direct children of a node."""
     match node:

@@ -157,6 +157,7 @@ class _TemplateParser:
         def run(state: TemplateRenderState) -> None:
             with _enter_scope(state, state.dot) as scope:
                 items = list(_iter_range_items(value(state)))
+                state.charge_for_value([None] * len(items))
                 if not items:
                     otherwise(state)
                 for key, item in items:
@@ -195,6 +196,8 @@ def _iter_range_items(value: Any) -> Iterator[tuple[Any, Any]]:
 
 def _chain_render_functions(steps: Sequence[Step]) -> Step:
     def run(state: TemplateRenderState) -> None:
+        if not steps:
+            state.enforce_render_step_limit()
         for step in steps:
             state.enforce_render_step_limit()
             step(state)

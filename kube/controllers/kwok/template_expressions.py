@@ -12,6 +12,13 @@ MAX_OUTPUT: Final = 1_000_000
 MAX_NESTING: Final = 100
 MAX_STEPS: Final = 100_000
 """The maximum number of actions in one rendering."""
+_MAX_HANDLED_SIZE: Final = 20_000_000
+"""The total size of the arguments and results of all calls in one rendering, in characters."""
+_ITEM_SIZE: Final = 50
+_LOOKUP_FUNCTIONS: Final = frozenset(
+    ("index", "get", "hasKey", "len", "not", "empty", "default", "first", "last")
+)
+"""Their time does not depend on the size of their arguments."""
 
 Functions = Mapping[str, Callable[..., Any]]
 
@@ -34,6 +41,7 @@ class TemplateRenderState:
         self.output: list[str] = []
         self._size = 0
         self._steps = 0
+        self._handled_size = 0
 
     def write(self, text: str) -> None:
         self._size += len(text)
@@ -45,6 +53,24 @@ class TemplateRenderState:
         self._steps += 1
         if self._steps > MAX_STEPS:
             raise TemplateError(f"the template takes more than {MAX_STEPS} steps")
+
+    def charge_for_value(self, value: Any) -> None:
+        """Steps alone are no limit, because each can double a value."""
+        pending = [value]
+        while pending:
+            match pending.pop():
+                case str(text):
+                    self._handled_size += len(text)
+                case dict(items):
+                    self._handled_size += 2 * _ITEM_SIZE * len(items)
+                    pending += [*items, *items.values()]
+                case list(items) | tuple(items):
+                    self._handled_size += _ITEM_SIZE * len(items)
+                    pending += items
+                case int(number):
+                    self._handled_size += (number.bit_length() // 64) ** 2
+            if self._handled_size > _MAX_HANDLED_SIZE:
+                raise TemplateError(f"the template takes more than {_MAX_HANDLED_SIZE} bytes for its values")
 
     def find_variable_scope(self, name: str) -> dict[str, Any]:
         scope: dict[str, Any]
@@ -221,8 +247,12 @@ def _compile_call(name: str, arguments: Sequence[Value]) -> Value:
         state.enforce_render_step_limit()
         values = [argument(state) for argument in arguments]
         try:
-            return function(*values)
+            if name in _LOOKUP_FUNCTIONS:
+                return function(*values)
+            state.charge_for_value(values)
+            state.charge_for_value(result := function(*values))
         except (TypeError, ValueError, LookupError, ArithmeticError, AttributeError) as error:
             raise TemplateError(f"error calling {name}: {error}") from None
+        return result
 
     return call_template_function

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 MAX_GENERATED_LENGTH: Final = 100_000
+_VERB: Final = re.compile(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])")
 
 
 class TemplateError(ValueError):
@@ -41,19 +42,20 @@ def quote_template_value(value: Any) -> str:
 
 def to_single_line_yaml(value: Any, indent: int = 0) -> str:
     """Implements KWOK's ``YAML`` by emitting JSON, which is valid YAML and fits on one line."""
+    _check_length(indent)
     text = json.dumps(value)
     return f"\n{'  ' * indent}{text}" if indent > 0 else text
 
 
 def _printf(form: str, *values: Any) -> str:
     rest = iter(values)
+    all_flags = " ".join(found[1] for found in _VERB.finditer(form))
+    _check_length(sum(map(int, re.findall(r"\d+", all_flags))))
 
     def format_verb(found: re.Match[str]) -> str:
         flags, verb = found[1], found[2]
         if verb == "%":
             return "%"
-        if any(int(width) > MAX_GENERATED_LENGTH for width in re.findall(r"\d+", flags)):
-            raise ValueError("the text gets too long")
         value = next(rest, None)
         if verb == "q":
             return json.dumps(format_like_go(value))
@@ -61,7 +63,7 @@ def _printf(form: str, *values: Any) -> str:
             return f"%{flags}{verb}" % value
         return f"%{flags}s" % format_like_go(value)
 
-    return re.sub(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])", format_verb, form)
+    return _VERB.sub(format_verb, form)
 
 
 def _index_nested_value(value: Any, *keys: Any) -> Any:
@@ -80,15 +82,28 @@ def _to_int(value: Any) -> int:
 
 def _indent(spaces: int, text: str) -> str:
     lines = text.split("\n")
-    if spaces * len(lines) > MAX_GENERATED_LENGTH:
-        raise ValueError("the text gets too long")
+    _check_length(spaces * len(lines))
     return "\n".join([" " * spaces + line for line in lines])
 
 
 def _repeat(count: int, text: str) -> str:
-    if count * len(text) > MAX_GENERATED_LENGTH:
-        raise ValueError("the text gets too long")
+    _check_length(count * len(text))
     return text * count
+
+
+def _replace(old: str, new: str, text: str) -> str:
+    _check_length(text.count(old) * (len(new) - len(old)))
+    return text.replace(old, new)
+
+
+def _join(separator: str, values: Any) -> str:
+    _check_length(len(separator) * len(values))
+    return separator.join(map(format_like_go, values))
+
+
+def _check_length(added: int) -> None:
+    if added > MAX_GENERATED_LENGTH:
+        raise ValueError("the text gets too long")
 
 
 def _until(count: int) -> list[int]:
@@ -137,14 +152,14 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "trimPrefix": lambda prefix, text: text.removeprefix(prefix),
     "trimSuffix": lambda suffix, text: text.removesuffix(suffix),
     "trunc": lambda length, text: text[:length] if length >= 0 else text[length:],
-    "replace": lambda old, new, text: text.replace(old, new),
+    "replace": _replace,
     "contains": lambda part, text: part in text,
     "hasPrefix": lambda prefix, text: text.startswith(prefix),
     "hasSuffix": lambda suffix, text: text.endswith(suffix),
     "repeat": _repeat,
     "indent": _indent,
     "nindent": lambda spaces, text: f"\n{_indent(spaces, text)}",
-    "join": lambda separator, values: separator.join(map(format_like_go, values)),
+    "join": _join,
     "splitList": lambda separator, text: text.split(separator),
     "b64enc": lambda text: base64.b64encode(text.encode()).decode(),
     "b64dec": lambda text: base64.b64decode(text).decode(),

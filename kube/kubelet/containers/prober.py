@@ -8,6 +8,7 @@ After a liveness or startup failure, probing stops until the container is replac
 """
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final, Literal, Protocol, TypeVar
 
 from msgspec import Struct
@@ -192,9 +193,9 @@ def resolve_probe(probe: Probe, container: Container) -> Probe:
         return replace(probe, tcp_socket=resolve_named_port(probe.tcp_socket, container))
     if probe.exec is not None and any("$" in word for word in probe.exec.command):
         variables = {each.name: each.value for each in container.env}
-        return replace(
-            probe, exec=replace(probe.exec, command=expand_variables_in_all(probe.exec.command, variables))
-        )
+        with suppress(ValueError):  # no process could start with so long a command
+            command = expand_variables_in_all(probe.exec.command, variables)
+            return replace(probe, exec=replace(probe.exec, command=command))
     return probe
 
 

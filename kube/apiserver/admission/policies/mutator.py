@@ -19,7 +19,10 @@ from kube.apiserver.admission.evaluation import (
     ExpressionError,
 )
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
+from kube.cel.growth import count_nested_elements
 
+_MAX_PATCH_ELEMENTS: Final = 500_000
+"""A list can contain another one many times at no cost, but JSON has to repeat it."""
 _APPLY_CONFIGURATION: Final = "ApplyConfiguration"
 
 
@@ -39,6 +42,8 @@ class CompiledMutatingPolicy(CompiledPolicy):
             raise ExpressionError(str(error)) from None
         if expression.program is not None and (why := find_type_name_mismatch(expression.program.tree)):
             raise ExpressionError(f"type mismatch: {why}")
+        if count_nested_elements(found) > _MAX_PATCH_ELEMENTS:
+            raise ExpressionError("the patch is too large for any object")
         patch, live = cel_value_to_json(found), values["object"]
         return (
             _merge_apply_configuration(patch, live, schema)
