@@ -10,6 +10,8 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Final
 
+from kube.base.text import escape_for_terminal
+
 _MAX_PENDING_CHARACTERS: Final = 4 << 20
 _ENTRY_OVERHEAD: Final = 200
 _DRAIN_SECONDS: Final = 1.0
@@ -19,9 +21,7 @@ _COLOUR_PATTERN: Final = re.compile(rb"\x1b\[[0-9;:]*m|\x1b\[0?K|\x1b\(B")
 def to_printable(line: bytes) -> str:
     """Drops colours and escapes other control characters, so that a line can't move the cursor or forge another line."""
     text = _COLOUR_PATTERN.sub(b"", line).decode(errors="backslashreplace").rstrip("\r\n").expandtabs()
-    if text.isprintable():
-        return text
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+    return escape_for_terminal(text)
 
 
 class BackgroundStderr:

@@ -98,3 +98,10 @@ def _decode_text_bytes(data: bytes) -> str:
         raise EncodingError(
             line, f"byte 0x{wrong.hex().upper()} is not UTF-8{meant}: save the file as UTF-8"
         ) from None
+
+
+def escape_for_terminal(text: str) -> str:
+    """Writes unprintable characters as Python's escapes, so that text can't move the cursor or forge a line."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

@@ -8,6 +8,7 @@ from kube.api.resources import Resource
 from kube.apimachinery import serializer
 from kube.apiserver.endpoints.tables import TableBuilder
 from kube.base.table import format_table
+from kube.base.text import escape_for_terminal
 from kube.client.kinds import is_user_class
 
 MAX_ROWS: Final = 500
@@ -52,9 +53,8 @@ def _build_table(items: Sequence[Any], resource: Resource, now: float) -> tuple[
 
 
 def _format_cell(cell: object) -> str:
-    """Replaces control characters, which would break the row or change a terminal's colours."""
     text = "" if cell is None else str(cell).lower() if isinstance(cell, bool) else str(cell)
-    return "".join(char if char.isprintable() else " " for char in text)
+    return escape_for_terminal(text)
 
 
 def _format_html_row(tag: str, cells: Sequence[str]) -> str:

@@ -15,6 +15,7 @@ from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Pod, Secret
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.errors import ApiError
+from kube.base.text import escape_for_terminal
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, event_last_seen_time
@@ -301,12 +302,13 @@ def _format_title(kind: str, namespace: str, name: str) -> str:
 
 
 def _sanitize_line(line: str) -> str:
-    """Truncates a line to three screen rows and removes control characters. Wrapping is left to the terminal,
+    """Truncates a line to three screen rows and escapes control characters. Wrapping is left to the terminal,
     so that phrases stay searchable.
     """
+    line = escape_for_terminal(line.rstrip().expandtabs())
     if len(line) > 3 * WIDTH:
         line = f"{line[: 3 * WIDTH - 1]}…"
-    return "".join(char if char.isprintable() else " " for char in line).rstrip()
+    return line
 
 
 def _count_screen_rows(lines: Iterable[str]) -> int:

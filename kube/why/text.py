@@ -1,12 +1,13 @@
 """Formats the output of ``kube why`` to fit on one screen, regardless of cluster size."""
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
-from functools import partial
 from itertools import islice
 from textwrap import wrap
-from typing import Final
+from typing import Any, Final
 
 from kube.base.table import format_table
+from kube.base.text import escape_for_terminal
 from kube.why.answer import Answer, PodAnswer
 from kube.why.evidence import Finding
 from kube.why.summary import (
@@ -17,18 +18,21 @@ from kube.why.summary import (
 )
 from kube.why.workloads import Workload
 
-_wrap: Final = partial(wrap, break_on_hyphens=False)  # don't split names at hyphens
 _MAX_NAME_LENGTH: Final = 24
 _NODE_RANK_LABELS: Final = ("chosen", "next best", "then")
 _NODE_COMPARISON_LABELS: Final = ("chosen", "asked about", "next best")
 
 
 def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
-    """Yields the output lines, without control characters. Lines are wrapped at ``width`` unless a single
+    """Returns the output lines, with control characters escaped. Lines are wrapped at ``width`` unless a single
     word or command is longer. ``other`` names a node to compare with the pod's node.
     """
-    for line in _format_answer_lines(answer, width, other):
-        yield "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
+    return map(escape_for_terminal, _format_answer_lines(answer, width, other))
+
+
+def _wrap(text: str, width: int, **options: Any) -> list[str]:
+    """Escapes take room, so they come first. Names are not split at hyphens."""
+    return wrap(escape_for_terminal(re.sub(r"\s", " ", text)), width, break_on_hyphens=False, **options)
 
 
 def _format_answer_lines(answer: Answer, width: int, other: str) -> Iterator[str]:
@@ -94,7 +98,7 @@ def _format_findings(found: Iterable[Finding], width: int) -> Iterator[str]:
         yield ""
         yield from _wrap_except_command(f"{finding.reason}: {finding.text}", width, "  ")
         for line in finding.lines:
-            yield f"  | {line}"[:width]
+            yield escape_for_terminal(f"  | {line.expandtabs()}")[:width]
         if finding.advice:
             yield from _wrap_except_command(f"  What to do: {finding.advice}", width, "    ")
 

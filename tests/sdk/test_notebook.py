@@ -67,7 +67,7 @@ async def test_a_custom_resource_has_its_printer_columns_and_their_text_stays_te
         table = ET.fromstring(shown(await cluster.client.list("sites", namespace="default"))["text/html"])
     assert [[cell.text for cell in row] for row in table] == [
         ["NAME", "TITLE", "OPEN"],
-        ["s", "<b>$x$</b> [31m &", "true"],
+        ["s", r"<b>$x$</b>\x1b[31m\n&", "true"],
     ]
     assert "mathjax_ignore" in table.attrib["class"]
     assert yaml.safe_load(shown(made)["text/plain"])["spec"]["title"] == TEXT

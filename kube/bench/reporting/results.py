@@ -11,6 +11,8 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
+from kube.base.text import escape_for_terminal
+
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
 SERVER_CHART = "The server's processor time and memory"
@@ -197,6 +199,7 @@ def percentile(values: Sequence[float], rank: int) -> float:
 
 
 def as_text(table: list[list[str]]) -> str:
+    table = [[escape_for_terminal(cell) for cell in row] for row in table]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     return "\n".join(
         "   ".join([first.ljust(widths[0]), *map(str.rjust, rest, widths[1:])]).rstrip()

@@ -23,6 +23,7 @@ from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.outgoing.connections import FAILURES, ConnectionPool, SocksError, format_request_error
 from kube.base.outgoing.proxy import proxy_url_from_environment
+from kube.base.text import escape_for_terminal
 from kube.base.version import VERSION
 from kube.base.wire import pem
 from kube.cri.images.documents import ImageError
@@ -226,7 +227,7 @@ async def _read_error_message(response: aiohttp.ClientResponse) -> str:
         ": ".join(filter(None, (each.code.lower().replace("_", " "), each.message))) for each in body.errors
     )
     text = "; ".join(faults) or body.details
-    return "".join(each if each.isprintable() else " " for each in text[:_MAX_MESSAGE_LENGTH]).strip()
+    return escape_for_terminal(" ".join(text[:_MAX_MESSAGE_LENGTH].split()))
 
 
 def _classify_error(error: Exception) -> type[ImageError]:
