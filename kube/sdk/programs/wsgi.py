@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from a2wsgi import WSGIMiddleware
+from a2wsgi.wsgi import WSGIResponder
 
 from kube.base.concurrency.tasks import TaskOwner
 
@@ -35,8 +36,13 @@ class WSGIAdapter:
         exchange = scope[_EXCHANGE] = _Exchange(send)
         async with TaskOwner("WSGI request") as tasks:
             tasks.start(exchange.read_ahead(receive), name="receive")
-            with suppress(_DisconnectedError):
-                await self._middleware(scope, exchange.receive, exchange.send)
+            responder = _Responder(self._respond, self._middleware.executor, self._middleware.send_queue_size)
+            try:
+                with suppress(_DisconnectedError):
+                    await responder(scope, exchange.receive, exchange.send)
+            finally:  # after a cancellation, the thread may still wait to read or to write
+                exchange.close()
+                responder.close()
         if exchange.error is not None:
             raise exchange.error
 
@@ -48,6 +54,21 @@ class WSGIAdapter:
 
     def close(self) -> None:
         self._middleware.executor.shutdown(wait=False, cancel_futures=True)
+
+
+class _Responder(WSGIResponder):
+    _is_closed = False
+
+    def send(self, message: Any) -> None:
+        if self._is_closed:
+            raise _DisconnectedError
+        super().send(message)
+
+    def close(self) -> None:
+        """Makes room for the one message that the thread may be sending."""
+        self._is_closed = True
+        while not self.send_queue.empty():
+            self.send_queue.get_nowait()
 
 
 class _Exchange:
@@ -64,6 +85,11 @@ class _Exchange:
             message = await receive()
             self.is_closed = message["type"] == "http.disconnect"
             await self._messages.put(message)
+
+    def close(self) -> None:
+        self.is_closed = True
+        if self._messages.empty():
+            self._messages.put_nowait({"type": "http.disconnect"})
 
     async def receive(self) -> Any:
         """Raises if the upload was cut short, because the application would take it as complete."""
