@@ -9,6 +9,7 @@ import pytest
 
 from kube import Cluster
 from kube.base.process.descriptors import are_file_descriptors_scarce, count_free_descriptors
+from kube.cri.programs.processes.admission import ProcessAdmission
 from tests.cri.programs.workloads import (
     READY_WHEN_LISTENING,
     ask_name,
@@ -77,3 +78,18 @@ async def test_processes_without_room_wait_with_an_event_and_then_run(leave_free
         (tmp_path / "go").touch()
         for pod in pods:
             await client.wait_for(pod, "Succeeded", timeout=300)
+
+
+@pytest.mark.long
+async def test_thirty_pods_that_wait_for_each_other_run_at_the_limit_of_macos(monkeypatch):
+    admission, running, changed = ProcessAdmission(), [], asyncio.Event()
+    monkeypatch.setattr(
+        "kube.cri.programs.processes.admission.count_free_descriptors", lambda: 192 - 12 - 3 * len(running)
+    )
+    for uid in map(str, range(30)):
+        while not admission.admit(uid, changed.set):
+            await asyncio.wait_for(changed.wait(), 60)
+            changed.clear()
+        admission.finish_start(uid)
+        admission.add_job(uid)
+        running.append(uid)

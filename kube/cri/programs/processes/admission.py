@@ -1,5 +1,6 @@
 """Lets a container's process start only if the host keeps its reserve of file descriptors."""
 
+import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -11,6 +12,9 @@ _PER_JOB: Final = 4
 """What stays free for the connections of each process that runs to completion. Otherwise, a burst of Jobs would
 take all descriptors, and then fail to reach the API or a Service.
 """
+_PER_LASTING_JOB: Final = 2
+_STALL_SECONDS: Final = 2.0
+"""If no process exits for so long, the running ones may be waiting for the others, and get a smaller share."""
 
 
 class ProcessAdmission:
@@ -20,11 +24,17 @@ class ProcessAdmission:
         self._starting: set[str] = set()
         self._jobs: set[object] = set()
         self._waiting: dict[str, Callable[[], None]] = {}
+        self._per_job = _PER_JOB
+        self._stall_timer: asyncio.TimerHandle | None = None
 
     def admit(self, pod_uid: str, retry: Callable[[], None]) -> bool:
         """After True, call ``finish_start``. After False, ``retry`` is called when there may be room."""
-        if count_free_descriptors() < _PER_START * (len(self._starting) + 1) + _PER_JOB * len(self._jobs):
+        if count_free_descriptors() < _PER_START * (len(self._starting) + 1) + self._per_job * len(
+            self._jobs
+        ):
             self._waiting[pod_uid] = retry
+            if self._stall_timer is None and self._jobs:
+                self._stall_timer = asyncio.get_running_loop().call_later(_STALL_SECONDS, self._on_stall)
             return False
         self._waiting.pop(pod_uid, None)
         self._starting.add(pod_uid)
@@ -40,6 +50,14 @@ class ProcessAdmission:
 
     def on_exit(self, process: object) -> None:
         self._jobs.discard(process)
+        self._per_job = _PER_JOB
+        if self._stall_timer is not None:
+            self._stall_timer.cancel()
+            self._stall_timer = None
+        self._wake_next()
+
+    def _on_stall(self) -> None:
+        self._per_job = _PER_LASTING_JOB
         self._wake_next()
 
     def forget_pod(self, pod_uid: str) -> None:
