@@ -17,6 +17,7 @@ from kube.cri.streaming import LogLine
 
 POLL_INTERVAL: Final = 0.05
 """The polling interval for new lines, in seconds."""
+GAP_NOTICE: Final = b"[lines are missing here: they were removed from the log before they were read]\n"
 _CHUNK_SIZE: Final = 1 << 20
 
 
@@ -83,13 +84,18 @@ class ContainerLogFile:
             if number < self.available_line_range().stop:
                 return True
             if self._is_rotated():
-                self._first += len(self._ends) - 1
+                # Skipping a line number tells the reader that it has missed a whole file.
+                self._first += len(self._ends) - 1 + self._has_missed_a_file()
                 self._ends, self._bytes_read = array("q", (0,)), 0
                 self._open()
             elif not was_running:
                 return False
             else:
                 await self._sleep(POLL_INTERVAL)
+
+    def _has_missed_a_file(self) -> bool:
+        """Each rotation compresses the files of earlier ones, which removes them."""
+        return self._file is not None and os.fstat(self._file.fileno()).st_nlink == 0
 
     def _is_rotated(self) -> bool:
         """Returns whether the path now refers to a different file than the open one."""

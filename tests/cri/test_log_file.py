@@ -1,6 +1,7 @@
 """Reads log files that a runtime writes meanwhile."""
 
 import asyncio
+import sys
 from pathlib import Path
 
 import pytest
@@ -74,3 +75,14 @@ async def test_a_follower_that_goes_away_closes_the_file(tmp_path: Path) -> None
     assert is_open()
     await pieces.aclose()
     assert not is_open()
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="an open file can't be removed there")
+async def test_a_follower_that_misses_a_whole_file_is_told(tmp_path: Path) -> None:
+    path = tmp_path / "0.log"
+    path.write_text(LINES, newline="\n")
+    reader = read_log(log_of(path), PodLogOptions(follow=True), 0)
+    await anext(reader)
+    path.unlink()  # the second rotation compresses the first file
+    path.write_text("2026-01-02T03:04:08Z stdout F four\n", newline="\n")
+    assert b"".join([each async for each in reader]).endswith(b"before they were read]\nfour\n")

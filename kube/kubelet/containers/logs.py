@@ -10,11 +10,11 @@ from typing import Final
 
 from kube.api.types.core_v1 import PodLogOptions
 from kube.apimachinery.time import micro_time_from_unix_seconds, to_seconds
+from kube.cri.log_file import GAP_NOTICE
 from kube.cri.streaming import ClosableLog, ContainerLog, LogLine
 
 CHUNK_SIZE: Final = 64 * 1024
 """The approximate number of bytes that ``read_log`` yields at a time."""
-_GAP_NOTICE: Final = b"[lines are missing here: they were removed from the log before they were read]\n"
 
 
 async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
@@ -30,7 +30,7 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
             available = log.available_line_range()
             end = available.stop if options.follow else lines.stop
             if number < available.start and (options.follow or number < end):
-                piece += _GAP_NOTICE if is_new_line else b"\n" + _GAP_NOTICE
+                piece += GAP_NOTICE if is_new_line else b"\n" + GAP_NOTICE
                 number, is_new_line = available.start, True
             while number < end and len(piece) < CHUNK_SIZE:
                 line = log.read_line(number)

@@ -6,6 +6,7 @@ from typing import Final
 
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
+from kube.cri.log_file import GAP_NOTICE
 from kube.cri.node_runtime import NodeRuntime
 from kube.cri.programs.output import ContainerOutput
 from kube.cri.programs.references import RUNTIME as PROCESS
@@ -36,6 +37,10 @@ async def _copy_log(machine: NodeRuntime, pod_uid: str, container_id: str, outpu
         number = 0
         line = b""
         while await log.wait_for_line(number):
+            if number < (start := log.available_line_range().start):
+                line += GAP_NOTICE
+                number = start
+                continue
             line += log.read_line(number).text  # a line from several writes has several entries
             if line.endswith(b"\n") or len(line) >= _MAX_LINE_BYTES:
                 output.add_line(line)
