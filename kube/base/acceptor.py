@@ -18,6 +18,7 @@ from kube.base.concurrency.checkpoints import QUEUE, checkpoint
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process import descriptors
+from kube.base.process.forks import close_in_forks
 
 ONE_ITERATION_SECONDS: Final = 1e-6
 """A sleep this short lets the event loop handle pending socket events once."""
@@ -62,6 +63,8 @@ class _AcceptTrackingSocket(socket.socket):
     def __init__(self, listening: socket.socket) -> None:
         super().__init__(listening.family, listening.type, fileno=listening.detach())
         self.setblocking(False)
+        self.address = close_in_forks(self).getsockname()
+        """A forked child can still read this, to make its own client."""
         self.accepted: dict[socket.socket, None] = {}
 
     def accept(self) -> tuple[socket.socket, Any]:
@@ -154,7 +157,7 @@ class ConnectionAcceptor:
         """The listening host and port, or ("", 0) before ``listen`` and after ``aclose``."""
         if not self._listeners:
             return "", 0
-        host, port = self._listeners[0].getsockname()[:2]
+        host, port = self._listeners[0].address[:2]
         return host, port
 
     @property
@@ -223,6 +226,7 @@ class ConnectionAcceptor:
                 )
                 await asyncio.sleep(_ACCEPT_RETRY_SECONDS)
                 continue
+            close_in_forks(connected)
             listener.accepted[connected] = None  # Windows' default loop doesn't call the socket's accept
             # asyncio does this only where Python detects a socket's protocol, which is on Linux.
             with suppress(OSError):  # a Unix socket

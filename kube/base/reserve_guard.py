@@ -8,6 +8,7 @@ from weakref import WeakKeyDictionary
 
 from kube.base.logging import USER, get_logger
 from kube.base.process import descriptors
+from kube.base.process.forks import close_in_forks
 
 _WARNING_INTERVAL_SECONDS: Final = 10.0
 _LAST_WARNINGS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()
@@ -33,10 +34,11 @@ class GuardedListener(socket.socket):
     def __init__(self, listening: socket.socket) -> None:
         super().__init__(listening.family, listening.type, listening.proto, listening.detach())
         self.setblocking(False)
+        close_in_forks(self)
 
     def accept(self) -> tuple[socket.socket, Any]:
         connection, client = super().accept()
         if must_reject(connection):
             connection.close()
             raise ConnectionAbortedError
-        return connection, client
+        return close_in_forks(connection), client

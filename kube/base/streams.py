@@ -3,7 +3,11 @@
 uvloop raises RuntimeError for a connection that the peer has reset, where asyncio raises ConnectionError.
 """
 
+import asyncio
 from asyncio import StreamWriter
+from typing import Any
+
+from kube.base.process.forks import close_in_forks
 
 
 async def write_and_drain(writer: StreamWriter, data: bytes) -> None:
@@ -23,3 +27,10 @@ def write_eof(writer: StreamWriter) -> None:
 def _raise_if_writer_closing(writer: StreamWriter) -> None:
     if writer.is_closing():
         raise ConnectionResetError("Connection lost")
+
+
+async def open_connection(*address: Any, **options: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Like ``asyncio.open_connection``, but a child that the host forks does not keep the connection open."""
+    reader, writer = await asyncio.open_connection(*address, **options)
+    close_in_forks(writer.transport)
+    return reader, writer

@@ -7,6 +7,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from kube.base.process.forks import close_in_forks
+from kube.base.streams import open_connection
+
 
 @asynccontextmanager
 async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
@@ -19,7 +22,7 @@ async def open_reply_pipe() -> AsyncIterator[tuple[asyncio.StreamReader, int]]:
     # could hit an unrelated file that another thread has just opened.
     own, other = socket.socketpair()
     with other:  # closes it if the task is cancelled before it is detached
-        reader, writer = await asyncio.open_connection(sock=own)
+        reader, writer = await open_connection(sock=own)
         descriptor = other.detach()
     try:
         yield reader, descriptor
@@ -31,7 +34,7 @@ def connect_unix_socket(path: Path) -> socket.socket:
     """Connects to a SOCK_SEQPACKET Unix socket. Raises OSError."""
     # connect via /proc/self/fd, as socket paths are limited to 107 bytes
     folder = os.open(path.parent, os.O_PATH)
-    connection = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    connection = close_in_forks(socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET))
     try:
         connection.connect(f"/proc/self/fd/{folder}/{path.name}")
     except OSError:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.descriptors import require_free_descriptor
+from kube.base.process.forks import close_in_forks, close_listeners_in_forks
 from kube.base.reserve_guard import must_reject
 from kube.base.streams import write_and_drain, write_eof
 from kube.cri.interface import RuntimeServiceError
@@ -66,6 +67,7 @@ class PodPortRelay:
         target = _RelayTarget(pod or pod_ip, pod_ip, port)
         if target not in self._servers:
             server = await asyncio.start_server(partial(self._accept, target), _LOOPBACK, 0)
+            close_listeners_in_forks(server)
             if self._servers.setdefault(target, server) is not server:
                 server.close()
         if target in self._timeouts:
@@ -128,6 +130,7 @@ class TCPProxy:
 
 def start_proxy_task(tasks: TaskOwner, client: Streams, dial: Callable[[], Awaitable[Streams]]) -> None:
     """Proxies a connection in a new task. The client is closed even if the task is cancelled before it starts."""
+    close_in_forks(client[1].transport)
     if tasks.closed or must_reject(client[1].get_extra_info("socket")):
         client[1].close()
     else:

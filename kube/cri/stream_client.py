@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.outgoing.bodies import read_at_most
-from kube.base.streams import write_and_drain
+from kube.base.streams import open_connection, write_and_drain
 from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal
@@ -34,7 +34,7 @@ Dial = Callable[[str, int], Awaitable[Streams]]
 
 @asynccontextmanager
 async def open_spdy_channels(
-    url: str, protocol: str, headers: Mapping[str, str] = EMPTY_MAP, dial: Dial = asyncio.open_connection
+    url: str, protocol: str, headers: Mapping[str, str] = EMPTY_MAP, dial: Dial = open_connection
 ) -> AsyncIterator[SpdyChannels]:
     """Upgrades a connection to ``url`` to SPDY and yields its channels. Raises OSError, or
     RuntimeServiceError with the server's message if the upgrade is rejected. For ``https``, ``dial`` must set

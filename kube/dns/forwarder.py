@@ -14,6 +14,7 @@ import dns.rcode
 from dns.message import Message
 
 from kube.base.clock import Clock
+from kube.base.streams import open_connection
 from kube.dns.cache import Cache, Question
 from kube.dns.messages import MAX_PACKET
 from kube.dns.server import Address
@@ -108,7 +109,7 @@ async def _query_udp(server: Address, query: Message) -> Message:
 
 async def _query_tcp(server: Address, query: Message) -> Message:
     """Sends a query over TCP. Raises OSError, EOFError or DNSException."""
-    reader, writer = await asyncio.open_connection(*server)
+    reader, writer = await open_connection(*server)
     try:
         writer.write(query.to_wire(prepend_length=True))
         size = int.from_bytes(await reader.readexactly(2), "big")

@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.process.forks import close_in_forks
 from kube.base.streams import write_and_drain
 
 Address = tuple[str, int]
@@ -31,7 +32,7 @@ def make_socket_binder(host: str, port: int) -> Listen:
 
     async def listen(kind: socket.SocketKind) -> Sequence[socket.socket]:
         nonlocal port
-        opened = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)
+        opened = close_in_forks(socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind))
         try:
             opened.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             opened.bind((host, port))

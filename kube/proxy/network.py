@@ -4,6 +4,7 @@ import socket
 from typing import Any, Protocol
 
 from kube.base.process.child import Process, start_process
+from kube.base.process.forks import close_in_forks
 
 
 class SocketFactory(Protocol):
@@ -31,6 +32,6 @@ class ProcessNetworkNamespace:
     async def open_socket(
         self, family: int = socket.AF_INET, kind: int = socket.SOCK_STREAM, protocol: int = 0
     ) -> socket.socket:
-        made = socket.socket(family, kind, protocol)
+        made = close_in_forks(socket.socket(family, kind, protocol))
         made.setblocking(False)
         return made

@@ -4,6 +4,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 
+from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import must_reject
 from kube.base.wire.pages import Reply, SimpleHttpResponse, SingleRequestHTTPProtocol
 from kube.proxy.network import NodeNetworkNamespace
@@ -11,7 +12,7 @@ from kube.proxy.network import NodeNetworkNamespace
 
 class _GuardedProtocol(SingleRequestHTTPProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        super().connection_made(transport)
+        super().connection_made(close_in_forks(transport))
         if must_reject(transport.get_extra_info("socket")):
             transport.close()
 

@@ -98,7 +98,9 @@ class HTTPReceiver:
     async def _post(self, url: str, request: bytes, content_type: str) -> str:
         aiohttp, settings = self._aiohttp, self._settings
         if self._session is None:
-            self._session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=settings.timeout))
+            from kube.base.outgoing.connections import create_plain_session  # noqa: PLC0415  # lazy import: it imports aiohttp
+
+            self._session = create_plain_session(timeout=aiohttp.ClientTimeout(total=settings.timeout))
         headers = {**settings.headers, "content-type": content_type}
         if settings.gzip:
             request, headers["content-encoding"] = gzip.compress(request, 1, mtime=0), "gzip"

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import GuardedListener
 from kube.cri.interface import RuntimeServiceError
 from kube.proxy.endpoints import Address
@@ -119,6 +120,7 @@ class LoopbackPorts:
         """Starts listening and returns the port number; port 0 picks a free port. Raises PortError."""
         is_tcp = port.protocol == "TCP"
         listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM)
+        close_in_forks(listening)
         opened = port
 
         def choose_endpoints(client: str) -> Sequence[Address]:

@@ -9,6 +9,7 @@ from typing import Final
 import aiohttp
 
 from kube.apimachinery.time import duration_seconds
+from kube.base.outgoing.connections import create_plain_session
 from kube.client.kubeconfig.connection import Connection
 from kube.client.tls import create_tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
@@ -32,7 +33,7 @@ class ExtenderClient:
     async def send(self, extender: Extender, verb: str, body: bytes) -> bytes:
         """Posts a request and returns the response body. Raises ExtenderError on any failure, including a timeout."""
         if self._session is None:
-            self._session = aiohttp.ClientSession()
+            self._session = create_plain_session()
         url = f"{extender.url_prefix.rstrip('/')}/{verb}"
         seconds = duration_seconds(extender.http_timeout) or DEFAULT_TIMEOUT_SECONDS
         tls = extender.tls_config

@@ -32,6 +32,7 @@ from kube.apiserver.webhook.target import (
 from kube.apiserver.webhook.tls import TlsContextCache
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.metrics import Metrics
+from kube.base.streams import open_connection
 from kube.client.http.metrics import RestMetrics
 
 if TYPE_CHECKING:
@@ -157,7 +158,7 @@ class WebhookClient:
             if not is_ip_address(host):
                 host = (await self._library.AddressFilteringDNSResolver().resolve(host, port))[0]["host"]
             trust = replace(target.trust, server_name=target.trust.server_name or name)
-            return await asyncio.open_connection(
+            return await open_connection(
                 host,
                 port,
                 ssl=await self._contexts.get(trust),

@@ -16,6 +16,7 @@ import aiohttp
 from yarl import URL
 
 from kube.base.outgoing.errors import format_connection_error
+from kube.base.process.forks import close_in_forks
 
 T = TypeVar("T")
 
@@ -62,6 +63,8 @@ class _CheckingConnector(aiohttp.TCPConnector):
     ) -> aiohttp.connector.Connection:
         while True:
             connection = await super().connect(req, *arguments, **keywords)
+            if connection.protocol not in self._used:
+                close_in_forks(connection.transport)
             loop = asyncio.get_running_loop()
             connection.add_callback(partial(loop.call_soon, _abort_if_closing, connection.transport))  # type: ignore[arg-type]  # the result is ignored
             # aiohttp repeats a GET, and a new connection may be readable because of TLS session tickets.
@@ -196,11 +199,19 @@ class ConnectionPool:
         return connector
 
 
+def create_plain_session(**options: Any) -> aiohttp.ClientSession:
+    """Returns a session with aiohttp's defaults, whose connections no forked child keeps open."""
+    connector = aiohttp.TCPConnector(
+        socket_factory=lambda address: close_in_forks(socket.socket(*address[:3]))
+    )
+    return aiohttp.ClientSession(connector=connector, **options)
+
+
 def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
     """Creates a socket with TCP keepalive, which detects dead peers and stops NATs and load balancers from
     dropping idle connections.
     """
-    made = socket.socket(*address[:3])
+    made = close_in_forks(socket.socket(*address[:3]))
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE:
         if hasattr(socket, name):

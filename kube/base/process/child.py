@@ -16,6 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import IO, Any, cast
 
+from kube.base.process.forks import close_in_forks
+
 if sys.platform == "win32":
     from kube.base.process import windows_jobs
 
@@ -124,7 +126,7 @@ class Process:
 
     def _wrap_pipe(self, pipe: IO[bytes]) -> IO[bytes]:
         """Wraps the pipe if the event loop is uvloop, which would otherwise close the pipe twice."""
-        return cast("IO[bytes]", _UvloopPipe(pipe)) if _is_uvloop(self._loop) else pipe
+        return close_in_forks(cast("IO[bytes]", _UvloopPipe(pipe)) if _is_uvloop(self._loop) else pipe)
 
     async def _connect_reader(self, pipe: IO[bytes] | None) -> asyncio.StreamReader | None:
         if pipe is None:

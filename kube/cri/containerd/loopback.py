@@ -10,6 +10,7 @@ import sys
 from urllib.parse import urlsplit
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.streams import open_connection
 from kube.cri.relay import start_proxy_task
 
 assert sys.platform == "linux", "only Linux has namespaces"
@@ -40,7 +41,7 @@ class LoopbackRegistryForwarder:
             return
 
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            start_proxy_task(self._tasks, (reader, writer), lambda: asyncio.open_connection(*address))
+            start_proxy_task(self._tasks, (reader, writer), lambda: open_connection(*address))
 
         self._servers[address] = await asyncio.start_server(accept, sock=listening)
 

@@ -1,6 +1,5 @@
 """The ``containerd`` runtime of one node, which implements the kubelet's ``kube.cri.node_runtime`` interface."""
 
-import asyncio
 import os
 import sys
 from collections.abc import Awaitable
@@ -10,6 +9,7 @@ from typing import Final
 from kube.api.helpers.images import parse_image_name
 from kube.base.clock import SystemClock
 from kube.base.outgoing.proxy import proxy_url_from_environment
+from kube.base.streams import open_connection
 from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.images import CRIImages
 from kube.cri.containerd.pause_image import PAUSE
@@ -49,7 +49,7 @@ class ContainerdNode:
         self._settings = options.registries or RegistrySettings()
         self._registries = LoopbackRegistryForwarder(self.machine)
         self._ips: tuple[str, ...] = ()
-        dial: Dial = asyncio.open_connection
+        dial: Dial = open_connection
         if not self._endpoint:
             self._engine = ContainerdDaemon(self.machine, options.clock, options.volumes)
             self.cgroup_root = self.machine.cgroup

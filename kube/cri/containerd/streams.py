@@ -11,6 +11,7 @@ from pathlib import Path
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.streams import open_connection
 from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import decode_first_protobuf_field
 from kube.cri.containerd.runtime import CRIRuntime
@@ -97,7 +98,7 @@ class CRIStreams:
             raise NotFoundError(f"there is no sandbox of pod {pod_uid}")
         response = await self._client.call("RuntimeService/PortForward", sandbox_id, [port])
         ours, theirs = socket.socketpair()
-        reader, writer = await asyncio.open_connection(sock=ours)
+        reader, writer = await open_connection(sock=ours)
         self._tasks.start(
             self._forward_port(decode_first_protobuf_field(str, response), port, reader, theirs),
             name="port-forward",
@@ -107,7 +108,7 @@ class CRIStreams:
     async def _forward_port(
         self, url: str, port: int, client: asyncio.StreamReader, connection: socket.socket
     ) -> None:
-        reader, writer = await asyncio.open_connection(sock=connection)
+        reader, writer = await open_connection(sock=connection)
         try:
             async with open_spdy_channels(url, PORT_FORWARD_PROTOCOL, dial=self.dial) as channels:
                 await forward_port(channels, port, reader, writer)

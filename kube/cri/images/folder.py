@@ -26,6 +26,7 @@ from urllib.parse import quote
 import msgspec
 
 from kube.base.durable_files import replace_durably, sync_to_disk
+from kube.base.process.forks import close_in_forks
 from kube.cri.images.image_root import ImageConfig
 
 if sys.platform != "win32":
@@ -246,7 +247,7 @@ def _merge_without_duplicates(old: tuple[str, ...], new: tuple[str, ...]) -> tup
 
 def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
     """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
-    file = path.open("ab")
+    file = close_in_forks(path.open("ab"))
     try:
         if sys.platform != "win32":
             fcntl.flock(file, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)

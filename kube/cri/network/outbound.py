@@ -10,6 +10,7 @@ import socket
 import struct
 from typing import Final
 
+from kube.base.streams import open_connection
 from kube.cri.network.outbound_packets import DEVICE
 from kube.cri.relay import Streams
 
@@ -39,7 +40,7 @@ async def dial_original_destination(client: socket.socket) -> Streams:
     """Connects to the original destination of a redirected client. Raises OSError."""
     host, port = _original_destination(client)
     async with asyncio.timeout(CONNECT_SECONDS):
-        return await asyncio.open_connection(host, port)
+        return await open_connection(host, port)
 
 
 def _original_destination(connection: socket.socket) -> tuple[str, int]:

@@ -15,6 +15,7 @@ from socket import socket
 from tempfile import TemporaryFile
 from typing import Final
 
+from kube.base.process.forks import close_in_forks
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
 from kube.cri.machine import NodeLinuxNamespaces
@@ -67,6 +68,7 @@ class Conmon:
             *("--terminal", "--stdin", "--leave-stdin-open"),
         )
         start, go = os.pipe()
+        close_in_forks(go)
         try:
             async with open_reply_pipe() as (answers, sync), open_reply_pipe() as (ready, attach):
                 os.write(go, b"+")  # tell conmon to go ahead and open its attach socket

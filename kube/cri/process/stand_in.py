@@ -13,8 +13,10 @@ from msgspec.structs import replace
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.reserve_guard import GuardedListener
+from kube.base.streams import open_connection
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
+from kube.cri.log_file import GAP_NOTICE
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci.container import Container
 from kube.cri.oci.records import SandboxRecord
@@ -92,7 +94,7 @@ class ExternalProgramBridge:
             )
             if found is None:
                 raise RuntimeServiceError(f"no program of the pod listens at its port {port}")
-            return await asyncio.open_connection(*found)
+            return await open_connection(*found)
 
         has_ipv6 = any(":" in ip for ip in sandbox.status.ips)
         # Listening on all addresses is safe, because the socket is in the pod's network namespace.
@@ -106,7 +108,10 @@ class ExternalProgramBridge:
     async def _stream_log_and_exit_code(self, client: socket.socket, program: ContainerProcessOrTask) -> None:
         loop, log, number = asyncio.get_running_loop(), program.log, 0
         while await log.wait_for_line(number):
-            number = max(number, log.available_line_range().start)
+            if number < (start := log.available_line_range().start):
+                await loop.sock_sendall(client, b"e" + GAP_NOTICE)
+                number = start
+                continue
             line = log.read_line(number)
             mark = b"e" if line.stream == "stderr" else b"o"
             await loop.sock_sendall(client, mark + line.text.rstrip(b"\n") + b"\n")

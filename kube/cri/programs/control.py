@@ -15,6 +15,8 @@ from typing import Any, Final
 from kube.base.acceptor import close_servers
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process import descriptors
+from kube.base.process.forks import close_in_forks, close_listeners_in_forks
+from kube.base.streams import open_connection
 from kube.cri.interface import Mount
 from kube.cri.programs.ports import LOOPBACK
 
@@ -51,6 +53,7 @@ class ControlServer:
         """Returns the value of ``CONTROL_VARIABLE``. The first call opens the socket. Raises OSError."""
         async with self._starting:
             self._server = self._server or await asyncio.start_server(self._accept, LOOPBACK, 0)
+        close_listeners_in_forks(self._server)
         key = f"{self._server.sockets[0].getsockname()[1]}:{secrets.token_hex(16)}"
         self._containers[key] = methods
         return key
@@ -63,6 +66,7 @@ class ControlServer:
             self._in_reserve.discard(writer)
             writer.close()
 
+        close_in_forks(writer.transport)
         is_in_reserve = descriptors.is_reserved(writer.get_extra_info("socket").fileno())
         if self._tasks.closed or (is_in_reserve and len(self._in_reserve) >= _MAX_IN_RESERVE):
             writer.close()
@@ -102,7 +106,7 @@ class ControlClient:
             return _decode_response(file.readline())
 
     async def call(self, *request: object) -> Any:
-        reader, writer = await asyncio.open_connection(*self._address)
+        reader, writer = await open_connection(*self._address)
         with closing(writer):
             writer.write(_encode([self._key, *request]))
             return _decode_response(await reader.readline())

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from kube.api.types.core_v1 import Pod, Service
 from kube.api.validation.checks import parse_ip
+from kube.base.streams import open_connection
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.peers import PeerDirectory
@@ -83,7 +84,7 @@ class PodNetwork:
         address: Address,
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connects a probe or a hook to an address that ``find_backend`` has returned."""
-        return await asyncio.open_connection(*address)
+        return await open_connection(*address)
 
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:
         """Implements ``PodProgram.port``. Raises OSError."""

@@ -11,6 +11,8 @@ import socket
 from collections import deque
 from typing import Final
 
+from kube.base.process.forks import close_in_forks
+
 LOOPBACK: Final = "127.0.0.1"
 _BLOCK_SIZE: Final = 64
 _BLOCKS: Final = range(16_000, 29_900, _BLOCK_SIZE)
@@ -44,7 +46,7 @@ class PortPool:
         for number in range(start, start + len(_BLOCKS)):
             first = _BLOCKS[number % len(_BLOCKS)]
             if _is_unused(first) and (lock := _try_bind(LOOPBACK, first)) is not None:
-                self._block_locks.append(lock)
+                self._block_locks.append(close_in_forks(lock))
                 self._free.extendleft(range(first + 1, first + _BLOCK_SIZE))
                 return
         if error := find_bind_error(0):

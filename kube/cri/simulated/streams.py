@@ -15,6 +15,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.streams import open_connection
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
 from kube.cri.simulated.pod import SimulatedContainer
@@ -44,7 +45,7 @@ class SimulatedStreams:
         self._runtime = runtime
         self._clock = clock
         self.port_address = runtime.port_address
-        self.dial = asyncio.open_connection
+        self.dial = open_connection
 
     def container_log(self, container_id: str) -> ContainerLog:
         if (log := self._runtime.find_program_log(container_id)) is not None:
@@ -98,7 +99,7 @@ class SimulatedStreams:
         """
 
     async def connect(self, pod_uid: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        return await asyncio.open_connection(*await self.port_address(pod_uid, port))
+        return await open_connection(*await self.port_address(pod_uid, port))
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         """Streams new log lines to the client, until the container exits or the client's input ends."""

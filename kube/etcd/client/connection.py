@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final, cast
 from urllib.parse import unquote
 
+from kube.base.process.forks import close_in_forks
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
 from kube.etcd.http2 import frames, hpack
 from kube.etcd.http2.frames import ConnectionFault, ErrorCode, Setting
@@ -238,7 +239,7 @@ class GrpcConnection(asyncio.Protocol):
     # ---- sending
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.Transport", transport)
+        self._transport = cast("asyncio.Transport", close_in_forks(transport))
         self._write(frames.PREFACE)
         self._write(
             frames.encode_settings({Setting.ENABLE_PUSH: 0, Setting.INITIAL_WINDOW_SIZE: STREAM_WINDOW})

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol, cast
 
+from kube.base.process.forks import close_in_forks
 from kube.etcd.peer.frames import (
     MAX_FRAME_BYTES,
     MAX_HANDSHAKE_FRAME_BYTES,
@@ -61,7 +62,7 @@ class Connection(asyncio.Protocol):
     # ---- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.Transport", transport)
+        self._transport = cast("asyncio.Transport", close_in_forks(transport))
         self._transport.set_write_buffer_limits(HIGH_WATER)
         name = transport.get_extra_info("peername")
         if isinstance(name, tuple):

@@ -13,6 +13,7 @@ from math import inf
 from typing import Any, Final, cast
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import must_reject
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
@@ -50,7 +51,7 @@ class _Side(asyncio.Protocol):
         self._early_data = bytearray()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport = cast("asyncio.Transport", transport)
+        self.transport = cast("asyncio.Transport", close_in_forks(transport))
         self._on_connected(self)
 
     def pair_with(self, peer: "_Side") -> None:

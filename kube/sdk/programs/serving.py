@@ -9,6 +9,7 @@ from contextlib import closing, suppress
 from typing import Any, Final
 
 from kube.base.acceptor import close_servers
+from kube.base.process.forks import close_in_forks, close_listeners_in_forks
 
 _DRAIN_SECONDS: Final = 24 * 3600.0
 """The pod's grace period limits the wait for requests, so the server's own limit must not come first."""
@@ -73,6 +74,8 @@ async def _serve_aiohttp(
     assert server is not None
 
     uploads = _track_uploads(server)
+    on_connected = server.connection_made
+    server.connection_made = lambda handler, transport: on_connected(handler, close_in_forks(transport))  # type: ignore[method-assign]  # aiohttp has no hook
 
     def drop_connections() -> None:
         server.handler_cancellation = True
@@ -84,6 +87,7 @@ async def _serve_aiohttp(
     listeners: list[asyncio.Server] = []
     try:
         listeners.append(await loop.create_server(server, *address, backlog=_BACKLOG, start_serving=False))
+        close_listeners_in_forks(listeners[0])
         await listeners[0].start_serving()
         await asyncio.Event().wait()
     finally:
@@ -159,6 +163,8 @@ async def _serve_asgi(
         # Server.serve would also install signal handlers, and has no option against that.
         await server.startup()
         if server.started:
+            for listener in server.servers:
+                close_listeners_in_forks(listener)
             await server.main_loop()
         raise RuntimeError("the application has failed to start")
     except SystemExit as error:  # uvicorn exits if it can't listen
@@ -194,5 +200,13 @@ def _create_uvicorn_server(app: Any, address: tuple[str, int]) -> Any:
     config = uvicorn.Config(app, *address, log_config=None, proxy_headers=False, backlog=_BACKLOG)
     server: Any = uvicorn.Server(config)
     config.load()
+
+    class Connections(set[Any]):
+        def add(self, connection: Any) -> None:
+            super().add(connection)
+            # uvicorn sets the transport right after this call.
+            asyncio.get_running_loop().call_soon(lambda: close_in_forks(connection.transport))
+
+    server.server_state.connections = Connections()
     server.lifespan = config.lifespan_class(config)
     return server

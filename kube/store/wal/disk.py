@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from kube.base.errors import PicklableError
+from kube.base.process.forks import close_in_forks
 
 LOCK = "LOCK"
 """The name of the directory's lock file."""
@@ -307,7 +308,7 @@ class OsDisk:
             _fsync_directory(self._descriptor)
 
     def lock(self) -> None:
-        descriptor = os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600)
+        descriptor = close_in_forks(os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600))
         if not _try_lock(descriptor):
             holder = _pread(descriptor, 32, 0).strip()
             os.close(descriptor)
@@ -322,7 +323,7 @@ class OsDisk:
             os.close(self._descriptor)
             self._descriptor = -1
         if self._lock_descriptor >= 0:
-            # A forked child shares the lock. It must neither keep it after its parent, nor release it for it.
+            # A child that was just forked, or forked by C code, still shares the lock. Only the parent releases it.
             if self._lock_owner == os.getpid():
                 _unlock(self._lock_descriptor)
             os.close(self._lock_descriptor)

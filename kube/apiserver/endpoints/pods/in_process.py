@@ -14,7 +14,7 @@ from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.registry.pods.streams import PodStream
 from kube.base.concurrency.tasks import TaskOwner
-from kube.base.streams import write_and_drain, write_eof
+from kube.base.streams import open_connection, write_and_drain, write_eof
 from kube.client.interface import Request
 from kube.cri.interface import RuntimeServiceError
 
@@ -76,7 +76,7 @@ class LocalPodStreams:
                 address = await self._remote().ports.open_tunnel_to_pod_port(
                     found.node, found.namespace, found.name, port
                 )
-                from_pod, to_pod = await asyncio.open_connection(*address)
+                from_pod, to_pod = await open_connection(*address)
             else:
                 from_pod, to_pod = await kubelet.connect(found.namespace, found.name, port)
         except (OSError, RuntimeServiceError) as error:

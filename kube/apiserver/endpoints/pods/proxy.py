@@ -4,7 +4,6 @@ responses.
 Source of the semantics: k8s.io/apimachinery/pkg/util/proxy.
 """
 
-import asyncio
 import re
 import ssl
 import zlib
@@ -22,6 +21,7 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.tls import TlsConfig, create_context
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.outgoing.errors import format_connection_error
+from kube.base.streams import open_connection
 
 MAX_REWRITTEN_PAGE_BYTES: Final = 3 * 1024 * 1024
 """Links are not rewritten in pages larger than this."""
@@ -72,7 +72,7 @@ class HttpRequestProxy:
 
     async def _connect(self, target: ProxyTarget) -> Streams:
         host, port = await self._ports.resolve_port(target.namespace, target.pod, target.port)
-        return await asyncio.open_connection(
+        return await open_connection(
             host, port, ssl=_insecure_tls_context() if target.scheme == "https" else None
         )
 

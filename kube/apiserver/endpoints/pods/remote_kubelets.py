@@ -30,6 +30,7 @@ from kube.apiserver.registry.pods.streams import PodStream
 from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
 from kube.base.outgoing.errors import format_connection_error
+from kube.base.streams import open_connection
 from kube.cri.stream_client import REMOTE_COMMAND_PROTOCOL, open_spdy_channels, run_remote_command
 from kube.cri.streaming import Terminal
 
@@ -155,8 +156,8 @@ class RemoteKubelets:
         tls = await self._contexts.get(replace(trust, ca=b"", insecure=True) if insecure else trust)
         inside = None if self._dial_inside is None else await self._dial_inside(host, port)
         if inside is not None:
-            return await asyncio.open_connection(sock=inside, ssl=tls, server_hostname=host)
-        return await asyncio.open_connection(host, port, ssl=tls)
+            return await open_connection(sock=inside, ssl=tls, server_hostname=host)
+        return await open_connection(host, port, ssl=tls)
 
     async def _kubelet_address(self, name: str) -> WebhookServiceAddress:
         node: Node | None = await self._nodes.get("", name)

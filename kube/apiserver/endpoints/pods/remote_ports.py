@@ -2,7 +2,6 @@
 routable from here.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from socket import socket, socketpair
@@ -11,6 +10,7 @@ from typing import Final
 from kube.base.cache import LruCache
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.outgoing.errors import format_connection_error
+from kube.base.streams import open_connection
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import PORT_FORWARD_PROTOCOL, Dial, Streams, forward_port, open_spdy_channels
@@ -57,11 +57,11 @@ class RemotePodPortTunnels:
                 near.close()
                 raise why
             self._open[target, port] = None
-        return await asyncio.open_connection(sock=near)
+        return await open_connection(sock=near)
 
     async def _tunnel_socket_over_spdy(self, url: str, port: int, far: socket) -> None:
         """Forwards the socket's traffic to a pod's port through the kubelet. Raises RuntimeServiceError."""
-        reader, writer = await asyncio.open_connection(sock=far)
+        reader, writer = await open_connection(sock=far)
         try:
             async with open_spdy_channels(url, PORT_FORWARD_PROTOCOL, dial=self._dial) as channels:
                 await forward_port(channels, port, reader, writer)

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from kube.base.process.forks import close_in_forks
 from kube.cri.programs.processes import guard
 
 
@@ -34,6 +35,7 @@ class Watchdog:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
+        close_in_forks(self._process.stdin)
         for directory in set(directories) - self._directories:
             self._directories.add(directory)
             self._send(f"d{directory}")
@@ -58,5 +60,5 @@ class Watchdog:
         """Call this after the cleanup, when the script has nothing left to do."""
         process, self._process = self._process, None
         if process is not None:
-            process.kill()  # it would not see the end of its input while a forked child holds the pipe
+            process.kill()  # it would not see the end of its input while a child that C code has forked holds the pipe
             await asyncio.to_thread(process.communicate)

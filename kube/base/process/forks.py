@@ -1,0 +1,62 @@
+"""Takes our locks, pipes and sockets away from the children that the host program forks.
+
+Otherwise, an idle worker of a process pool would keep a lock or a port after we have closed it, and the other end
+of a pipe or connection would not see our end. Close-on-exec does not help, because such a child never calls exec.
+"""
+
+import os
+import weakref
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+if TYPE_CHECKING:
+    import asyncio
+
+T = TypeVar("T")
+
+_DESCRIPTORS: Final[dict[int, tuple[int, int, weakref.ref[Any] | None]]] = {}
+"""The device and inode of each descriptor, which show whether its number has been reused since."""
+
+
+def close_in_forks(owner: T) -> T:
+    """Takes a descriptor, a file, a socket or a socket's transport, and returns it. Closing it needs no other call."""
+    if hasattr(os, "register_at_fork") and (descriptor := _get_descriptor(owner)) >= 0:
+        with suppress(OSError, TypeError):  # a socket on virtual time has no real descriptor
+            status = os.fstat(descriptor)
+            # On macOS, a TCP socket has no inode, so only its owner knows whether it is still open.
+            _DESCRIPTORS[descriptor] = (
+                status.st_dev,
+                status.st_ino,
+                None if status.st_ino else weakref.ref(owner),
+            )
+    return owner
+
+
+def close_listeners_in_forks(server: "asyncio.Server") -> None:
+    for listener in server.sockets:
+        close_in_forks(listener)
+
+
+def _get_descriptor(owner: Any) -> int:
+    if isinstance(owner, int):
+        return owner
+    file = owner.get_extra_info("socket") if hasattr(owner, "get_extra_info") else owner
+    return int(file.fileno()) if hasattr(file, "fileno") else -1
+
+
+def _release_descriptors() -> None:
+    """The numbers stay in use, because the child's copies of our objects may still close them."""
+    while _DESCRIPTORS:
+        descriptor, (device, inode, owner) = _DESCRIPTORS.popitem()
+        with suppress(OSError, ValueError):
+            status = os.fstat(descriptor)
+            is_open = owner is None or _get_descriptor(owner()) == descriptor
+            if is_open and (status.st_dev, status.st_ino) == (device, inode):
+                os.close(descriptor)  # this makes room, even at the limit of open files
+                if (null := os.open(os.devnull, os.O_RDWR)) != descriptor:
+                    os.dup2(null, descriptor, inheritable=False)
+                    os.close(null)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_release_descriptors)
