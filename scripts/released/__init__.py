@@ -1,0 +1,1 @@
+"""Runs the tests, examples and templates of a release against today's code."""
