@@ -67,7 +67,7 @@ class Checkout:
 
     def _find_uses(self, symbol: Symbol, test_module: str) -> set[Symbol]:
         module, name = symbol
-        uses = set()
+        uses: set[Symbol] = set()
         for statement in self._parse(module).get(name, ()):
             for node in ast.walk(statement):
                 uses.update(self._read_node(node, module, test_module))

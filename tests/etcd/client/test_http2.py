@@ -33,6 +33,7 @@ class Peer(asyncio.Transport):
         self.server.initiate_connection()
         self.events = []
         self.client = GrpcConnection()
+        super().__init__()
         self.client.connection_made(self)
         self.client.data_received(self.server.data_to_send())
 
