@@ -11,8 +11,6 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
 
-from kube.base.text import escape_for_terminal
-
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
 SERVER_CHART = "The server's processor time and memory"
@@ -199,6 +197,8 @@ def percentile(values: Sequence[float], rank: int) -> float:
 
 
 def as_text(table: list[list[str]]) -> str:
+    from kube.base.text import escape_for_terminal  # noqa: PLC0415  # --against imports this module beside a release that lacks it
+
     table = [[escape_for_terminal(cell) for cell in row] for row in table]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     return "\n".join(
