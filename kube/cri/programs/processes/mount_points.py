@@ -17,6 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from kube.base.process.forks import close_in_forks
 from kube.cri.programs.mount_paths import list_temporary_dirs
 from kube.cri.programs.processes.launcher import find_existing_path
 
@@ -58,7 +59,7 @@ class MountPoints:
         status = path.stat()
         identity = status.st_dev, status.st_ino
         if identity not in self._locks:
-            self._locks[identity] = _open_locked(path, is_exclusive=False)
+            self._locks[identity] = close_in_forks(_open_locked(path, is_exclusive=False))
             self._on_lock(path)
         self._users[identity] += 1
         return identity
