@@ -47,6 +47,15 @@ nav:
   - docs/start/tutorial.md
   - docs/start/concepts.md
   - docs/start/troubleshooting.md
+- Test with pytest:
+  - docs/start/testing-operators.md
+  - docs/guides/recipes.md
+  - docs/guides/testing-services.md
+  - docs/guides/test-bench.md
+  - docs/guides/scripted-pods.md
+  - docs/guides/snapshots.md
+  - docs/start/envtest.md
+  - docs/start/kind.md
 - Embed it in a program:
   - docs/start/embedding.md
   - docs/guides/applications.md
@@ -76,15 +85,6 @@ nav:
   - docs/guides/node-autoscaler.md
   - docs/guides/scheduler.md
   - benchmarks/README.md
-- Test:
-  - docs/start/testing-operators.md
-  - docs/guides/recipes.md
-  - docs/guides/testing-services.md
-  - docs/guides/test-bench.md
-  - docs/guides/scripted-pods.md
-  - docs/guides/snapshots.md
-  - docs/start/envtest.md
-  - docs/start/kind.md
 - Write operators:
   - docs/guides/custom-resources.md
   - docs/guides/writing-controllers.md
@@ -145,6 +145,9 @@ nav:
   - Actors: docs/design/actors.md
   - Event loop: docs/design/event-loop.md
   - Store design: docs/design/store-design.md
+  - API server and client: docs/design/api.md
   - Components: docs/design/components.md
+  - Programs as pods: docs/design/programs.md
+  - Cluster and tools: docs/design/cluster.md
   - kube shake design: docs/design/shake-design.md
   - Simulation testing: docs/design/simulation-testing.md
