@@ -43,8 +43,8 @@ from kube.cluster.names import NamedCluster, reserve_cluster_name
 REPLICAS: Final = (1, 3, 5)
 _DEFAULT_REPLICAS: Final = 3
 GROUPS: Final = {
-    "Common options": ("--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
-    "Running an application": ("--filename", "--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
+    "Common options": ("--filename", "--programs", "--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
+    "Running an application": ("--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
     "Nodes and pods": ("--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
