@@ -12,7 +12,7 @@ import pytest
 
 from benchmarks.harness import load
 from kube.bench.harness import parse
-from kube.cli.bench import run
+from kube.cli.bench import operator, run
 from kube.cli.bench.sides import join_up_options, split_by_file
 from kube.cli.main import kube
 from tests.docs.test_documents import DOCUMENTS, blocks
@@ -39,7 +39,7 @@ def parse_bench(arguments: list[str]) -> None:
         for each in split_by_file(join_up_options(arguments[1:])):
             parse("run", run, each)
     else:
-        parse(arguments[0], load(arguments[0]), arguments[1:])
+        parse(arguments[0], operator if arguments[0] == "operator" else load(arguments[0]), arguments[1:])
 
 
 def find_error(words: list[str], *, is_inline: bool) -> str | None:

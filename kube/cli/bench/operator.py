@@ -5,15 +5,20 @@ To compare it with an earlier version, add: --baseline ./old/manager
 """
 
 import re
+import sys
 from argparse import ArgumentTypeError, Namespace
 from dataclasses import fields
 from pathlib import Path
 
-from benchmarks.harness import BenchmarkError, Parser, Report, amount, count
 from kube.apimachinery.config_files import ConfigFileError, suggest_name
 from kube.apimachinery.errors import ApiError
+from kube.bench import harness
+from kube.bench.errors import BenchmarkError
+from kube.bench.harness import Parser, amount, count
 from kube.bench.operators import REQUEST_ROW, UNITS, OperatorOptions, run_operator
+from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Threshold
+from kube.bench.worker import run_worker
 from kube.cli.bench.run import parse_rate, parse_seconds
 from kube.scenarios.inputs.values import SecondsWithUnit, decode_custom_value
 
@@ -103,3 +108,7 @@ def run(report: Report, options: Namespace) -> None:
     except (ApiError, ConfigFileError, LookupError, OSError, ValueError) as error:
         raise BenchmarkError(str(error)) from None
     report.result.thresholds = report.result.settings.pop("expect")
+
+
+if __name__ == "__main__":
+    run_worker(lambda name, arguments: harness.measure(name, sys.modules[__name__], arguments))
