@@ -4,7 +4,6 @@ Each kind of file has a schema: a Struct, which may check its values in ``__post
 counts as absent.
 """
 
-import difflib
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import NoneType, UnionType
@@ -18,6 +17,7 @@ from kube.apimachinery.yaml import YamlError, yaml_to_json
 from kube.apimachinery.yaml.remedies import syntax_error_hint
 from kube.base import text as texts
 from kube.base.errors import PicklableError
+from kube.base.spelling import find_nearest_name
 
 F = TypeVar("F")
 Path = tuple[str | int, ...]
@@ -267,8 +267,8 @@ def _locate_and_describe_error(
 
 def suggest_name(given: str, allowed: Sequence[str], what: str) -> str:
     """Suggests the closest allowed name, or lists all of them if none is close."""
-    near = difflib.get_close_matches(str(given).lower().replace("_", "-"), allowed, 1, 0.6)
-    return f"did you mean {near[0]}?" if near else f"the {what} are {', '.join(allowed)}"
+    near = find_nearest_name(str(given).lower().replace("_", "-"), allowed)
+    return f"did you mean {near}?" if near else f"the {what} are {', '.join(allowed)}"
 
 
 def _unwrap_type_annotation(form: Any) -> Any:

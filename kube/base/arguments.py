@@ -7,9 +7,8 @@ be secret.
 
 import inspect
 import os
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from difflib import get_close_matches
 from functools import cache, partial, update_wrapper, wraps
 from numbers import Integral, Real
 from pathlib import Path
@@ -28,6 +27,8 @@ from typing import (
     get_args,
     get_origin,
 )
+
+from kube.base.spelling import TYPO, find_nearest_name
 
 P = ParamSpec("P")
 C = TypeVar("C", bound=type)
@@ -68,18 +69,11 @@ _ARGUMENT_HINTS: Final = {
     ("Cluster.add_node", "memory"): _NODE_SIZE_HINT,
 }
 """What to do instead of passing an argument that has no counterpart here."""
-_MIN_TYPO_SIMILARITY: Final = 0.8
-"""Below this ratio, two names only look alike, such as table and scale."""
-
-
-def find_misspelled_name(name: str, known: Iterable[str]) -> str:
-    """Returns the known name of which ``name`` is a typo, or an empty string."""
-    return "".join(get_close_matches(name, known, 1, _MIN_TYPO_SIMILARITY))
 
 
 def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> TypeError:
     """Returns the TypeError for an unknown keyword argument, with the spelling that works if there is one."""
-    near = alias if (alias := _ARGUMENT_ALIASES.get(name)) in known else find_misspelled_name(name, known)
+    near = alias if (alias := _ARGUMENT_ALIASES.get(name)) in known else find_nearest_name(name, known, TYPO)
     hint = _ARGUMENT_HINTS.get((owner, name)) or (
         f"did you mean {near}?" if near else f"it takes {', '.join(known)}"
     )

@@ -1,16 +1,15 @@
 """Runs servers as separate processes, and measures their resource usage."""
 
 import os
-import re
 import socket
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from kube.base.process.usage import read_cpu_clock, read_memory_bytes
 from kube.bench.errors import BenchmarkError
 
 SERVER_PYTHON = "KUBE_BENCH_SERVER_PYTHON"
@@ -59,13 +58,12 @@ def require_linux() -> None:
 
 def processor_seconds(pids: Iterable[int]) -> float:
     """Returns the total CPU time of these processes so far."""
-    return sum(
-        time.clock_gettime(~pid << 3 | 2) for pid in pids
-    )  # the clock that clock_getcpuclockid(3) names
+    return sum(map(read_cpu_clock, pids))
 
 
 def megabytes(pid: int | str = "self", kind: str = "VmRSS") -> float:
     """Returns the RSS of a process in units of 2**20 bytes. VmHWM is the peak, and RssAnon the anonymous part."""
     require_linux()
-    [kilobytes] = re.findall(rf"{kind}:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
-    return int(kilobytes) / 1024
+    if not (size := read_memory_bytes(pid, kind)):
+        raise ProcessLookupError(f"the process {pid} has ended")
+    return size / 2**20

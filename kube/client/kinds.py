@@ -1,12 +1,12 @@
 """Looks up a kind in the resource table, given its Python type, its kubectl name or its group, version and plural."""
 
 from collections.abc import Iterator
-from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 from msgspec import StructMeta
 
 from kube.api.resources import Resource, ResourceTable
+from kube.base.spelling import find_nearest_name
 from kube.client.keys import HasMetadata
 
 if TYPE_CHECKING:
@@ -90,8 +90,8 @@ def resource_for_kind(resources: ResourceTable, api_version: str, kind: str) -> 
     """Returns the resource for an apiVersion and kind. Raises LookupError if the table does not have it."""
     resource = resources.by_api_version(api_version, kind)
     if resource is None:
-        near = get_close_matches(kind.lower(), [each.kind.lower() for each in resources], 1)
-        meant = [resources.resolve(each)[0] for each in near]
+        near = find_nearest_name(kind.lower(), [each.kind.lower() for each in resources])
+        meant = resources.resolve(near)[:1] if near else ()
         hint = "".join(f": did you mean {each.kind} of {each.api_version}?" for each in meant)
         raise LookupError(f"the resource table has no kind {kind} of {api_version}{hint}")
     return resource
@@ -110,5 +110,6 @@ def _resolve_resource_name(resources: ResourceTable, name: str) -> Resource:
         for resource in resources
         for each in (resource.plural, resource.kind.lower(), resource.group_resource)
     ]
-    hint = "".join(f': did you mean "{near}"?' for near in get_close_matches(name.lower(), names, 1))
+    near = find_nearest_name(name.lower(), names)
+    hint = near and f': did you mean "{near}"?'
     raise LookupError(f'the server doesn\'t have a resource type "{name}"{hint}')

@@ -1,10 +1,10 @@
 """Object references in scenarios: ``deployment/web``, or ``shop/deployment/web`` with a namespace. Does no I/O."""
 
 from collections.abc import Iterable, Sequence
-from difflib import get_close_matches
 from typing import Any, Final
 
 from kube.api.resources import ResourceTable
+from kube.base.spelling import find_nearest_name
 
 _MAX_LISTED_NAMES: Final = 5
 
@@ -46,8 +46,8 @@ def did_you_mean_hint(text: str, names: Sequence[str]) -> str:
     form ``namespace/kind/name``, and only the parts that ``text`` has are compared.
     """
     tails = {"/".join(name.split("/")[-1 - text.count("/") :]): name for name in reversed(names)}
-    if near := get_close_matches(text, tails, 1):
-        return f"did you mean {tails[near[0]]}?"
+    if near := find_nearest_name(text, tails):
+        return f"did you mean {tails[near]}?"
     return f"the choices are {format_name_list(names)}" if names else "the scenario has none"
 
 

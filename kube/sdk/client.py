@@ -35,7 +35,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, InvalidError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status
 from kube.apiserver.webhook.in_process import InProcessWebhooks
-from kube.base.arguments import check_argument_types, find_misspelled_name
+from kube.base.arguments import check_argument_types
 from kube.base.cache import LruCache
 from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
@@ -44,6 +44,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, WholeSeconds, parse_positive_duration
 from kube.base.on_demand import LazyModule
+from kube.base.spelling import TYPO, find_nearest_name
 from kube.client import mistakes, models
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.errors import ClientClosedError
@@ -179,7 +180,7 @@ class Client(TypedClient):
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
         def __getattr__(self, name: str) -> Any:
-            near = find_misspelled_name(name, [each for each in dir(type(self)) if each[0] != "_"])
+            near = find_nearest_name(name, [each for each in dir(type(self)) if each[0] != "_"], TYPO)
             hint = (
                 f": use {_METHOD_SUGGESTIONS[name]}"
                 if name in _METHOD_SUGGESTIONS

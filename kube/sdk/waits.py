@@ -1,7 +1,6 @@
 """The conditions that ``Client.wait_for`` supports, and the hint shown when a wait times out."""
 
 from collections.abc import Callable
-from difflib import get_close_matches
 from typing import Any, Final
 
 from kube.api import readiness
@@ -9,6 +8,7 @@ from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.printers.registry import printer_for
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from kube.base.spelling import find_nearest_name
 from kube.client.classes import codec
 from kube.client.errors import ClassMismatchError
 from kube.client.wait import ObjectWaiter
@@ -108,7 +108,7 @@ class WaitCondition:
         seen = {name.lower(): name for name in sorted(self._seen)}
         if self._mismatch or not seen or self._name.lower() in seen:
             return self._mismatch
-        (nearest,) = get_close_matches(self._name.lower(), seen, 1, 0)
+        nearest = find_nearest_name(self._name.lower(), seen, 0)
         return f'It has not had the condition "{self._name}". The nearest one that it has had is "{seen[nearest]}".\n'
 
 

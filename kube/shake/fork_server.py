@@ -16,7 +16,6 @@ import traceback
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from importlib import import_module
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import uvloop
@@ -25,6 +24,7 @@ from msgspec.structs import replace
 from kube.base import logging
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.pids import descendants, kill_all
+from kube.base.process.usage import read_memory_bytes
 from kube.shake.core.capacity import ResourceUsage
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer
@@ -189,13 +189,6 @@ class _Worker:
         while True:
             await asyncio.sleep(seconds := min(2 * seconds, _MEMORY_SAMPLE_SECONDS))
             self._list_unreached()  # forgets the operator's own ports while it is still listening
-            used = sum(map(_read_anonymous_memory, (os.getpid(), *descendants(os.getpid()))))
+            # The trials share their mapped files, so those don't count.
+            used = sum(read_memory_bytes(pid, "RssAnon") for pid in (os.getpid(), *descendants(os.getpid())))
             self._peak_memory = max(self._peak_memory, used)
-
-
-def _read_anonymous_memory(pid: int) -> int:
-    """Returns the resident bytes of a process without its mapped files, which the trials share."""
-    with suppress(OSError):
-        _, resident, shared, *_ = map(int, Path(f"/proc/{pid}/statm").read_text().split())
-        return (resident - shared) * os.sysconf("SC_PAGE_SIZE")
-    return 0

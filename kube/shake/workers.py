@@ -2,19 +2,18 @@
 
 import asyncio
 import logging
-import os
 import pickle
 import re
 import socket
 import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from kube.base.logging import ROOT
 from kube.base.process.child import Process, start_process
+from kube.base.process.machine_size import get_machine_cpus, get_machine_memory
 from kube.shake.core.capacity import CapacityEstimator
 from kube.shake.core.records import RecordedRun
 from kube.shake.executor import Execution, Observer
@@ -29,7 +28,6 @@ _SERVER_CODE: Final = (
     "import sys; sys.path[:] = sys.argv[3:]; from kube.shake.fork_server import serve; "
     "serve(*map(int, sys.argv[1:3]))"
 )
-_CGROUPS: Final = Path("/sys/fs/cgroup")
 
 
 class _NeedsHostNetworkError(Exception):
@@ -139,26 +137,5 @@ class WorkerPool:
 
 def _measure_machine() -> tuple[float, int]:
     """Returns the cores and the bytes of memory that are available, within the limits of this process's cgroups."""
-    cores: float = len(os.sched_getaffinity(0))
-    memory = 1024 * int(re.findall(r"MemAvailable: *(\d+)", Path("/proc/meminfo").read_text())[0])
-    lines = []
-    with suppress(OSError):
-        lines = Path("/proc/self/cgroup").read_text().splitlines()
-    for line in lines:
-        _, controllers, path = line.split(":", 2)
-        own = _CGROUPS / controllers / path.lstrip("/")
-        for folder in (own, *own.parents):
-            quota = _read_numbers(folder, "cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us")
-            if len(quota) == 2:
-                cores = min(cores, quota[0] / quota[1])
-            memory = min([memory, *_read_numbers(folder, "memory.max", "memory.limit_in_bytes")])
-    return cores, memory
-
-
-def _read_numbers(folder: Path, *names: str) -> list[int]:
-    """Reads those of the files that exist. "max" and "-1", which mean no limit, are left out."""
-    words = []
-    for name in names:
-        with suppress(OSError):
-            words += (folder / name).read_text().split()
-    return [int(each) for each in words if each.isdecimal()]
+    available = 1024 * int(re.findall(r"MemAvailable: *(\d+)", Path("/proc/meminfo").read_text())[0])
+    return get_machine_cpus(), min(available, get_machine_memory())

@@ -17,6 +17,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.base.cache import memoize
+from kube.base.spelling import format_suggestion
 from kube.base.version import KUBERNETES_VERSIONS
 
 GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
@@ -192,10 +193,7 @@ def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bo
 def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
     gate = FEATURE_SPECS.get(name)
     if gate is None or gate.effect == "release":
-        from difflib import get_close_matches  # noqa: PLC0415  # lazy import: only for this message
-
-        hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, FEATURE_SPECS, 1))
-        raise ValueError(f"there is no gate {name} here{hint}")
+        raise ValueError(f"there is no gate {name} here{format_suggestion(name, FEATURE_SPECS)}")
     state = gate.state_in_version(version)
     if state in ("-", "gone"):
         having = [each for each in KUBERNETES_VERSIONS if gate.state_in_version(each) not in ("-", "gone")]

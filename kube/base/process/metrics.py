@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kube.base.metrics import Metrics, Reading
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import get_open_file_limit
+from kube.base.process.usage import read_resident_bytes
 from kube.base.version import KUBERNETES_GIT_VERSION, KUBERNETES_MAJOR, KUBERNETES_MINOR, get_go_architecture
 
 if TYPE_CHECKING:
@@ -70,7 +71,3 @@ def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
 
 def _make_unlabeled_metric_callback(read: Callable[[], float]) -> Callable[[], Reading]:
     return lambda: [((), read())]
-
-
-def read_resident_bytes() -> int:
-    return int(psutil.Process().memory_info().rss)

@@ -5,11 +5,12 @@ import io
 import re
 import statistics
 from collections.abc import Sequence
-from difflib import get_close_matches
 from html import escape
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
+
+from kube.base.spelling import find_nearest_name
 
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
@@ -157,8 +158,8 @@ class Result(Struct, kw_only=True):
         for each in self.thresholds:
             row = rows.get(each.row)
             if row is None or self.invalid:
-                near = [] if self.invalid else get_close_matches(each.row, rows, n=1, cutoff=0.9)
-                hint = f"; did you mean {near[0]}?" if near else ""
+                near = "" if self.invalid else find_nearest_name(each.row, rows, 0.9)
+                hint = f"; did you mean {near}?" if near else ""
                 checks.append(Check("not checked", f"{each.row} has no valid measurement{hint}"))
                 continue
             if row.is_incomplete:

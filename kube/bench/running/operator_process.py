@@ -2,15 +2,13 @@
 
 import asyncio
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import psutil
-
 from kube.base.process.pids import descendants
+from kube.base.process.usage import read_cpu_seconds, read_memory_bytes
 from kube.bench.errors import BenchmarkError
-from kube.bench.processes import HAS_PROC, megabytes, processor_seconds
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
@@ -47,19 +45,9 @@ def start_operator(command: Sequence[str], folder: Path, config: Kubeconfig) -> 
 
 def measure_processor_time(root: int) -> float:
     """Returns the seconds of a process and its descendants, including those that have ended."""
-    seconds = 0.0
-    for pid in (root, *descendants(root)):
-        with suppress(psutil.Error, OSError):  # it has just ended
-            times = psutil.Process(pid).cpu_times()
-            seconds += processor_seconds([pid]) if HAS_PROC else times.user + times.system
-            seconds += times.children_user + times.children_system
-    return seconds
+    return sum(read_cpu_seconds(pid, with_children=True) for pid in (root, *descendants(root)))
 
 
 def measure_peak_memory(root: int) -> float:
     """Returns the sum of the peaks of a process and its running descendants, in MiB. Needs Linux."""
-    total = 0.0
-    for pid in (root, *descendants(root)):
-        with suppress(OSError, ValueError):  # it has just ended, or is a zombie
-            total += megabytes(pid, "VmHWM")
-    return total
+    return sum(read_memory_bytes(pid, "VmHWM") for pid in (root, *descendants(root))) / 2**20

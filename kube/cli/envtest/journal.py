@@ -4,7 +4,6 @@ The file holds a snapshot of all keys, followed by changes. Acknowledged changes
 survive a power failure, because fsync is skipped for speed.
 """
 
-import fcntl
 import os
 import time
 from collections.abc import Iterable
@@ -16,6 +15,7 @@ from msgspec.structs import replace
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.process.file_locks import try_lock
 from kube.cli.errors import CommandError
 from kube.store.kv import KeyValue, WatchBatch
 from kube.store.lease import LeaseSnapshot
@@ -107,12 +107,9 @@ class StoreJournalFile:
 def _acquire_file_lock(path: Path) -> int:
     file = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     for _ in range(round(LOCK_SECONDS / 0.01) + 1):
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            time.sleep(0.01)
-        else:
+        if try_lock(file):
             return file
+        time.sleep(0.01)
     os.close(file)
     raise CommandError(
         "--etcd-servers: another kube-apiserver uses this etcd, and two can't share their objects here: "

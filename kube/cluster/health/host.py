@@ -14,7 +14,7 @@ from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process import descriptors
 from kube.base.process.machine_size import get_machine_memory
-from kube.base.process.metrics import read_resident_bytes
+from kube.base.process.usage import read_resident_bytes
 from kube.cluster.config import ClusterConfig
 from kube.health.blocked_loop import BlockedLoopReporter, judge_probes
 from kube.health.ledger import BACKLOG_SECONDS, Entry, Ledger

@@ -26,11 +26,8 @@ from urllib.parse import quote
 import msgspec
 
 from kube.base.durable_files import replace_durably, sync_to_disk
-from kube.base.process.forks import close_in_forks
+from kube.base.process.file_locks import try_lock
 from kube.cri.images.image_root import ImageConfig
-
-if sys.platform != "win32":
-    import fcntl
 
 FILES: Final = "fs"
 UNPACKED: Final = "unpacked.json"
@@ -247,14 +244,15 @@ def _merge_without_duplicates(old: tuple[str, ...], new: tuple[str, ...]) -> tup
 
 def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
     """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
-    file = close_in_forks(path.open("ab"))
+    file = path.open("ab")
     try:
-        if sys.platform != "win32":
-            fcntl.flock(file, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if sys.platform == "win32" or try_lock(file.fileno(), wait=wait):
+            return file
     except BaseException:
         file.close()
         raise
-    return file
+    file.close()
+    raise BlockingIOError(errno.EAGAIN, "another process has locked the file", str(path))
 
 
 def _write_atomically(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:

@@ -5,13 +5,13 @@ to one container. docs/guides/simulated-nodes.md lists the keys. An invalid anno
 and the pod's containers do not start.
 """
 
-import difflib
 import random
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
 
+from kube.base.spelling import find_nearest_name
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.plain_commands import simulate_command
 from kube.cri.simulated.script_values import (
@@ -307,9 +307,9 @@ def validate_annotation_keys(annotations: Mapping[str, str], containers: Collect
             continue
         key, dot, container = annotation.removeprefix(PREFIX).partition(".")
         if key not in _KNOWN_ANNOTATION_KEYS:
-            near = difflib.get_close_matches(key.lower().replace("_", "-"), _KNOWN_ANNOTATION_KEYS, 1, 0.5)
+            near = find_nearest_name(key.lower().replace("_", "-"), _KNOWN_ANNOTATION_KEYS, 0.5)
             hint = (
-                f"did you mean {PREFIX}{near[0]}?"
+                f"did you mean {PREFIX}{near}?"
                 if near
                 else f"the known keys are {', '.join(_KNOWN_ANNOTATION_KEYS)}"
             )

@@ -6,7 +6,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final
 
-from kube.base.process.metrics import read_resident_bytes
+from kube.base.process.usage import read_resident_bytes
 from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
 from kube.etcd.server.health_pages import build_health_endpoint_handlers
 from kube.etcd.server.maintenance_service import SERVER_VERSION

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.base.process.metrics import read_resident_bytes
+from kube.base.process.usage import read_resident_bytes
 from kube.cri.oci import cgroups
 from kube.cri.stats import CpuUsage, FilesystemUsage, MemoryUsage, PsiStats, SwapUsage
 from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage

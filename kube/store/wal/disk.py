@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from kube.base.errors import PicklableError
-from kube.base.process.forks import close_in_forks
+from kube.base.process.file_locks import try_lock, unlock
 
 LOCK = "LOCK"
 """The name of the directory's lock file."""
@@ -197,20 +197,6 @@ if sys.platform == "win32":
         """Does nothing, because directories need no sync on Windows."""
 
     _READ_WRITE = os.O_RDWR | os.O_BINARY
-
-    def _try_lock(descriptor: int) -> bool:
-        import msvcrt  # noqa: PLC0415  # lazy import: Windows only
-
-        # Lock a byte far past the PID in the file, so that other processes can still read the PID.
-        os.lseek(descriptor, 1 << 20, os.SEEK_SET)
-        try:
-            msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
-        except OSError:
-            return False
-        return True
-
-    def _unlock(descriptor: int) -> None:
-        """Does nothing. Windows has no fork, so closing the file releases the lock."""
 else:
     import fcntl
 
@@ -221,16 +207,6 @@ else:
         return os.pread(descriptor, size, offset)
 
     _READ_WRITE = os.O_RDWR | os.O_CLOEXEC
-
-    def _try_lock(descriptor: int) -> bool:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
-        return True
-
-    def _unlock(descriptor: int) -> None:
-        fcntl.flock(descriptor, fcntl.LOCK_UN)
 
     def _open_directory(path: Path) -> int:
         return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -308,8 +284,8 @@ class OsDisk:
             _fsync_directory(self._descriptor)
 
     def lock(self) -> None:
-        descriptor = close_in_forks(os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600))
-        if not _try_lock(descriptor):
+        descriptor = os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600)
+        if not try_lock(descriptor):
             holder = _pread(descriptor, 32, 0).strip()
             os.close(descriptor)
             raise DirectoryLockedError(self.path, int(holder) if holder.isdigit() else 0)
@@ -325,6 +301,6 @@ class OsDisk:
         if self._lock_descriptor >= 0:
             # A child that was just forked, or forked by C code, still shares the lock. Only the parent releases it.
             if self._lock_owner == os.getpid():
-                _unlock(self._lock_descriptor)
+                unlock(self._lock_descriptor)
             os.close(self._lock_descriptor)
             self._lock_descriptor = -1

@@ -13,11 +13,11 @@ import stat
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from kube.base.process.forks import close_in_forks
+from kube.base.process.file_locks import try_lock
 from kube.cri.programs.mount_paths import list_temporary_dirs
 from kube.cri.programs.processes.launcher import find_existing_path
 
@@ -59,7 +59,7 @@ class MountPoints:
         status = path.stat()
         identity = status.st_dev, status.st_ino
         if identity not in self._locks:
-            self._locks[identity] = close_in_forks(_open_locked(path, is_exclusive=False))
+            self._locks[identity] = _open_locked(path, is_exclusive=False)
             self._on_lock(path)
         self._users[identity] += 1
         return identity
@@ -113,12 +113,10 @@ def _is_empty(path: Path) -> bool:
 def _open_locked(path: Path, *, is_exclusive: bool) -> int:
     """Raises OSError if another cluster has a conflicting lock."""
     assert sys.platform != "win32"
-    import fcntl  # noqa: PLC0415  # Windows lacks this module
-
-    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    try:
-        fcntl.flock(descriptor, (fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB)
-    except OSError:
-        os.close(descriptor)
-        raise
+    with ExitStack() as on_failure:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        on_failure.callback(os.close, descriptor)
+        if not try_lock(descriptor, is_shared=not is_exclusive):
+            raise BlockingIOError
+        on_failure.pop_all()
     return descriptor
