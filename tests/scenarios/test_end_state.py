@@ -3,7 +3,7 @@
 import pytest
 
 from kube import from_dict
-from kube.scenarios.end_state import describe_unfinished, find_stranded
+from kube.scenarios.end_state import _count_fitting_pods, describe_unfinished, find_stranded
 from tests.scenarios.questions.dumps import TAINT, container, deployment, job, node, stored, zonal_volume
 
 
@@ -83,3 +83,13 @@ def test_what_has_no_pod_is_stranded_if_only_a_removed_node_suited_it(obj, left,
         )
         == is_stranded
     )
+
+
+@pytest.mark.parametrize(("completions", "expected"), [(1, 1), (3, 3), (None, 4)])
+def test_a_cron_job_needs_room_for_no_more_pods_than_its_completions(completions, expected):
+    template = {"spec": {"containers": [{"name": "main", "image": "web"}]}}
+    job_spec = {"parallelism": 4, "completions": completions, "template": template}
+    cron_job = from_dict(
+        stored("batch/v1", "CronJob", "a", spec={"schedule": "* * * * *", "jobTemplate": {"spec": job_spec}})
+    )
+    assert list(_count_fitting_pods([cron_job], [from_dict(node("a", "east"))], []).values()) == [expected]

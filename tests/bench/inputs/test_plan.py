@@ -221,3 +221,8 @@ def test_only_the_probes_that_a_run_waits_for_are_named():
 )
 def test_only_the_templates_that_kubernetes_reads_count_as_pvcs(tree, count):
     assert len(plan_of([tree]).find_object("a").list_pvcs()) == count
+
+
+def test_zero_watchers_override_those_of_the_file():
+    assert any(each.watchers for each in Plan(Path("churn")).steps)
+    assert not any(each.watchers for each in Plan(Path("churn"), watchers=0).steps)

@@ -374,3 +374,11 @@ async def test_a_nearly_full_disk_and_memory_are_unhealthy(tmp_path, monkeypatch
         text = str(await cluster.health())
     assert "[unhealthy] disk: it is nearly full" in text
     assert "[unhealthy] memory: the process uses" in text
+
+
+async def test_a_dry_run_from_another_event_loop_is_not_refused():
+    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
+    async with kube.Cluster(nodes=0) as cluster:
+        await cluster.client.create({**config_map, "metadata": {"name": "starts-the-watch-cache"}})
+        created = await asyncio.to_thread(asyncio.run, cluster.client.create(config_map, dry_run=True))
+        assert created.metadata.name == "a"

@@ -169,3 +169,12 @@ async def test_a_reader_finishes_after_the_stop_without_the_folder(store, tmp_pa
     shutil.rmtree(tmp_path / "program_logs")
     assert await read(reader) == LINES
     assert not (tmp_path / "program_logs").exists()
+
+
+async def test_the_logs_of_earlier_runs_count_towards_the_total_limit(tmp_path, monkeypatch):
+    monkeypatch.setattr(log_store, "MAX_TOTAL_BYTES", 500_000)
+    names = ["a", "b", "c"]
+    for name in names:
+        async with aclosing(restart(tmp_path, *names)) as store:
+            write(store, name)
+    assert measure(tmp_path) <= 500_000

@@ -165,3 +165,18 @@ def test_only_a_few_files_of_a_pod_are_deleted_on_the_event_loop(tmp_path, monke
         assert not removed.exists()
     assert list(other.parent.iterdir()) == [other]
     assert (threading.current_thread() in threads) == is_inline
+
+
+async def test_a_restarted_kubelet_applies_the_changes_that_it_has_missed():
+    async def remember(pod):
+        paths.append(pod.path("/db/word"))
+        await idle(pod)
+
+    paths = []
+    async with Cluster(programs={"web": remember}, manifests=[SECRET, POD]) as cluster:
+        await cluster.client.wait_for("pod/web")
+        kubelet = next(each for each in cluster.system.walk_cells() if each.path == "/kubelet-node-0")
+        kubelet.fail(RuntimeError("a crash"))
+        await cluster.client.patch("secret/db", {"stringData": {"word": "changed"}})
+        async with asyncio.timeout(30):
+            await until(lambda: paths[0].read_text() == "changed", pause=0.01)

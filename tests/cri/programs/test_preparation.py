@@ -142,3 +142,20 @@ async def test_a_process_without_unknown_hosts_waits_for_no_service():
     waits = []
     await run_process(ProgramPod("web", "default"), network=Network())
     assert waits == []
+
+
+async def test_an_exec_does_not_count_as_a_start_for_which_services_hold_connections():
+    class RecordingNetwork(PodNetwork):
+        def prepare_for_process(self, pod, *, is_exec):
+            calls.append(is_exec)
+
+    calls = []
+    rule = ImageRule(
+        image="web", host_image=True, command=[sys.executable, "-S", "-c", "import time; time.sleep(600)"]
+    )
+    async with aclosing(
+        HostProgramRunner((), FakeClock(), lambda: None, network=RecordingNetwork())
+    ) as runner:
+        program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
+        await program.execute([sys.executable, "-S", "-c", ""], None, None)
+    assert calls == [False, True]
