@@ -22,6 +22,8 @@ from scripts.public_api import ROOT
 from scripts.released.selection import Checkout
 
 MAY_FAIL = Path(__file__).with_name("may_fail.tsv")
+_SELECTION = "not (test_examples.py and ([rust] or [typescript]))"
+"""CI leaves these examples out too, because their builds take many minutes."""
 _OPTIONAL_IMPORT = """
 try:
     from {} import {} as {alias}
@@ -104,7 +106,7 @@ def run_tests(folder: Path, files: list[Path], workers: int, reasons: dict[str, 
     tests = [str(each) for each in files if each.is_relative_to(folder / "tests")]
     if tests:
         tests += ["-p", "no:anyio", "-p", "no:faker", "-p", "no:time_machine"]
-        outcomes = run_pytest(folder, folder, [*tests, f"-n{workers}"])
+        outcomes = run_pytest(folder, folder, [*tests, f"-n{workers}", "-k", _SELECTION])
         if failures := list_unexplained(outcomes, reasons):
             # Later releases have repaired tests that fail on a busy machine, but this one can't be changed.
             names = " or ".join({each.partition("[")[0].rpartition(".")[2] for each in failures})
