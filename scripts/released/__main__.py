@@ -9,6 +9,7 @@ import argparse
 import ast
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -139,6 +140,8 @@ def main() -> None:
     parser.add_argument("commit")
     parser.add_argument("paths", nargs="*", default=["tests", "examples"])
     options = parser.parse_args()
+    # A shell's background job ignores SIGINT, and so would the commands that tests stop with it.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     began = time.monotonic()
     found = subprocess.run(
         ["git", "rev-parse", "--verify", "--quiet", f"{options.commit}^{{commit}}"],
