@@ -7,7 +7,7 @@ from pkgutil import resolve_name
 
 
 def test_the_entry_point_leads_to_a_hook_with_lazy_modules_and_tables():
-    project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8"))[
+    project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text(encoding="utf-8"))[
         "project"
     ]
     (folder,) = resolve_name(project["entry-points"]["pyinstaller40"]["hook-dirs"])()
