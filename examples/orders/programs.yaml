@@ -9,4 +9,4 @@ postgres:
     # psql and pg_isready find the server's socket by these. Remove PGHOST if a pod of this image sets its own.
     PGHOST: /tmp
     PGPORT: $(POD_PORT_5432)
-redis: {hostImage: true, command: "sh redis.sh $(POD_HOST) $(POD_PORT_6379) /data"}
+redis: {hostImage: true, command: "sh /usr/local/bin/redis.sh $(POD_HOST) $(POD_PORT_6379)", mounts: {/usr/local/bin/redis.sh: redis.sh}, workingDir: /data}

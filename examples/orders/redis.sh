@@ -1,21 +1,20 @@
-# Stands in for the entry point of the image redis. Usage: redis.sh ADDRESS PORT DATA_DIRECTORY [the pod's args]
+# Stands in for the entry point of the image redis. Usage: redis.sh ADDRESS PORT [the pod's args]
 set -eu
 
-address=$1 port=$2 data=$3
-shift 3
+address=$1 port=$2
+shift 2
 case ${1:-} in
     redis-server) shift ;;
     "" | -* | *.conf) ;;
     *) exec "$@" ;;
 esac
 
-# Without a volume, /data is missing, or on the default nodes this machine's own.
-case $data,${KUBE_PROGRAM_MOUNTS:-} in
+# Without a volume, /data is this machine's own on the default nodes, and may belong to root on real nodes.
+case $(pwd -P),${KUBE_PROGRAM_MOUNTS:-} in
     /data,*'"/data"'* | /data,) ;;
-    /data,*) data=$HOME ;;
+    /data,*) cd "$HOME" ;;
 esac
-[ -w "$data" ] || data=$(mktemp -d)
-cd "$data"
+[ -w . ] || cd "$(mktemp -d)"
 
 # The default nodes move the port. This wrapper leads redis-cli in probes and kubectl exec to the pod's own server.
 if [ -n "${KUBE_PROCESS_TOOLS:-}" ]; then

@@ -40,7 +40,7 @@ TESTED_IN = {
             "program-rules: shop/web:",
             "programs: DATA_DIR",
             "programs: MENU_URL",
-            "programs: sh redis.sh",
+            "programs: POD_PORT_6379",
         ),
         *("scenario-files: time,duration", "scenarios: adopt:", "scripted-pods: owner:"),
         *("simulation-model: DeviceClass", "store: aesgcm", "commands: duration:"),
@@ -244,6 +244,6 @@ async def test_the_rollback_script_removes_only_the_managers_of_the_new_version(
 
 def test_the_rules_for_postgres_and_redis_are_those_of_the_tested_example():
     example = yaml.decode((REPOSITORY / "examples/orders/programs.yaml").read_bytes())
-    assert yaml.decode(read_block("programs: sh redis.sh")) == {
+    assert yaml.decode(read_block("programs: POD_PORT_6379")) == {
         name: example[name] for name in ("postgres", "redis")
     }

@@ -136,6 +136,19 @@ async def test_the_rules_take_what_the_images_take(request, runtime):
     assert not list(EXAMPLE.glob("appendonly*"))
 
 
+async def test_redis_with_its_own_command_keeps_out_of_the_users_directory():
+    pods = [
+        build_pod(name, image="redis", command=["pwd", "-P"], spec={"restartPolicy": "Never"})
+        for name in ("without", "with")
+    ]
+    pods[1]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
+    pods[1]["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+    async with Cluster(programs="programs.yaml", manifests=pods) as cluster:
+        for name in ("without", "with"):
+            await cluster.client.wait_for("pod", name, "Succeeded", timeout=SECONDS)
+            assert (await cluster.client.logs(name)).strip() != str(EXAMPLE.resolve())
+
+
 @asynccontextmanager
 async def kube_up(folder):
     command = "-m kube up -f k8s --programs programs.yaml --nodes 1 --replicas 1 --port 0 -o json --data-dir"

@@ -41,7 +41,7 @@ class MountPoints:
         path = find_existing_path(target)
         identity = None
         with suppress(OSError):  # the launcher falls back to a copy
-            if path != target and not _is_marked(path):
+            if path != target and not is_placeholder(path):
                 path /= target.relative_to(path).parts[0]
                 _create(path, is_dir=is_dir or path != target)
         with suppress(OSError):  # another cluster may have been faster
@@ -74,7 +74,7 @@ class MountPoints:
 
 def remove_if_unused(path: Path) -> None:
     with suppress(OSError):
-        if _is_marked(path):
+        if is_placeholder(path):
             descriptor = _open_locked(path, is_exclusive=True)
             try:
                 if path.is_dir():
@@ -98,7 +98,8 @@ def _create(path: Path, *, is_dir: bool) -> None:
     os.utime(path, (_MARKER_TIME, _MARKER_TIME))
 
 
-def _is_marked(path: Path) -> bool:
+def is_placeholder(path: Path) -> bool:
+    """Returns whether a cluster has created the path, and will remove it. Raises OSError."""
     return path.lstat().st_mtime == _MARKER_TIME and _is_empty(path)
 
 

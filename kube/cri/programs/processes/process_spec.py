@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from kube.cri.programs.peers import PeerDirectory, PeerFinder
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes import hook_setup, process_tools
 from kube.cri.programs.processes.mount_plan import MountPlan
+from kube.cri.programs.processes.mount_points import is_placeholder
 from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.proxies import exempt_services_from_proxy
 from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path
@@ -49,7 +51,7 @@ class ProcessSpec:
             ports, host_port, folders if rule.host_image else self._rule_folders, self._peers
         )
         self._rewritten: list[str] = []
-        self.directory = self._ensure_directory()
+        self.directory = self._ensure_directory(node_variables.get("HOME", ""))
         """The working directory, as the container's processes see it."""
         self.environment = self._build_environment(node_variables)
         self.command = self._build_command()
@@ -64,15 +66,18 @@ class ProcessSpec:
         self.environment |= process_tools.build_tools_variables(folder, self.environment)
         self.command = process_tools.substitute_wrapper(self.command, self.environment)
 
-    def _ensure_directory(self) -> str:
+    def _ensure_directory(self, home: str) -> str:
+        """A host image's own ``home`` stands in for a working directory that a container runtime would create."""
         rule = self._rule
         for path in filter(None, (choose_working_dir(rule, self._container), rule.working_dir)):
             if source := find_host_path(path, self.mounts.sources):
                 Path(source).mkdir(parents=True, exist_ok=True)
                 return find_host_path(path, self.mounts.visible) or source
         if rule.working_dir and not (
-            Path(rule.working_dir).is_dir() or self.mounts.has_mount_below(rule.working_dir)
+            _is_host_dir(rule.working_dir) or self.mounts.has_mount_below(rule.working_dir)
         ):
+            if home:
+                return home
             raise RuntimeServiceError(
                 f"the workingDir {rule.working_dir} of the rule for {rule.image} does not exist: "
                 "mount a volume there, or add it to the rule's mounts"
@@ -171,6 +176,13 @@ class ProcessSpec:
                 "rule's environment, with $(NAME_SERVICE_HOST) and $(NAME_SERVICE_PORT), or use --runtime process."
             )
         return " ".join(parts), any(skipped.values())
+
+
+def _is_host_dir(path: str) -> bool:
+    """Another pod's mount point does not count, because it may be removed at any time."""
+    with suppress(OSError):
+        return Path(path).is_dir() and not is_placeholder(Path(path))
+    return False
 
 
 def resolve_command(

@@ -101,7 +101,12 @@ class PortAndPathRewriter:
         """Rewrites a port at the end of an environment variable's name, as in ``SERVE_PORT_80``."""
         before, _, number = name.rpartition("_")
         is_port = number.isascii() and number.isdecimal() and int(number[:6]) in self._declared
-        return f"{before}_{self._port(int(number))}" if is_port and _is_port_name(before) else name
+        is_of_service = "_SERVICE_PORT_" in name  # it ends with the name of a Service's port, such as http-80
+        return (
+            f"{before}_{self._port(int(number))}"
+            if is_port and _is_port_name(before) and not is_of_service
+            else name
+        )
 
 
 def _find_unedited(pattern: re.Pattern[str] | None, text: str, edits: Sequence[Edit]) -> list[re.Match[str]]:

@@ -13,6 +13,7 @@ from kube.cri.programs.entry_points import build_base_environment, check_referen
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.processes.mount_plan import MountPlan
 from kube.cri.programs.processes.process_spec import ProcessSpec
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 
 COMMAND = {"command": [sys.executable, "/data"]}
 IMAGE = {**COMMAND, "host_image": True}
@@ -164,3 +165,10 @@ def test_a_client_in_a_servers_image_keeps_the_default_port_of_its_peer(host, po
         mounts=MountPlan(rule, config, "no namespaces"),
     )
     assert spec.environment["PGPORT"] == port
+
+
+def test_the_variable_of_a_service_port_that_is_named_after_its_number_moves_no_port():
+    moved = []
+    variables = {"WEB_SERVICE_PORT_HTTP_5000": "40000"}
+    assert PortAndPathRewriter([5000], moved.append, {}).rewrite_environment(variables) == variables
+    assert moved == []
