@@ -58,6 +58,7 @@ BOUNDED = {
     "kube.store.mvcc.kvstore.KVStore.older": "the same",
     "kube.store.lease.": "leases of Events, which end after an hour",
     "kube.apiserver.storage.lease_manager.": "the same",
+    "kube.base.recent_output.": "what the pytest plugin reports, until the test ends",
     "kube.simulation.": "cancelled timers, until their time comes",
 }
 """Names that may grow for a while, by their beginning, and the reasons."""
