@@ -56,6 +56,8 @@ class EmbeddedStore(LocalStore):
         ref = self._system.lookup(f"/{self._get_actor_name(member)}")
         if ref is None:
             raise ValueError(f"member {member} is not running")
+        if self.before_outage is not None:
+            await self.before_outage()
         await self._system.stop_actor(ref)
 
     async def start_member(self, member: int) -> None:

@@ -185,10 +185,11 @@ class LoopClock:
     Create this clock while the event loop is running.
     """
 
-    __slots__ = ("_anchor", "monotonic")
+    __slots__ = ("_anchor", "before_step", "monotonic")
 
     def __init__(self, epoch: float) -> None:
         self.monotonic = asyncio.get_running_loop().time
+        self.before_step: list[Callable[[], None]] = []
         self.set_now(epoch)
 
     def now(self) -> float:
@@ -197,11 +198,20 @@ class LoopClock:
 
     def set_now(self, now: float) -> None:
         """Set the wall clock as an administrator would."""
+        for notify in self.before_step:
+            notify()
         self._anchor = now - self.monotonic()
 
     async def sleep(self, seconds: Span) -> None:
         """Wait on the event loop's time, which may be virtual."""
         await asyncio.sleep(to_seconds(seconds, "seconds"))
+
+
+def get_past_time(clock: Clock, seconds: float) -> float:
+    """Returns what ``clock.now`` returned that many seconds ago."""
+    if isinstance(clock, LoopClock):  # subtracting from a timestamp could be off by a microsecond
+        return clock._anchor + (clock.monotonic() - seconds)  # noqa: SLF001  # not for users of the class
+    return clock.now() - seconds
 
 
 class StallTolerantClock:

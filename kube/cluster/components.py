@@ -31,6 +31,7 @@ from kube.kubelet.config import AlwaysHealthyNodeConfig
 if TYPE_CHECKING:
     from kube.autoscaler.provider import CloudProvider
     from kube.controllers.kwok.controller import SimulatedMachines
+    from kube.controllers.nodelifecycle.roster import SkippedRenewals
     from kube.scheduler.config.load import SchedulerConfiguration
 
 SCHEDULER_NAME: Final = "scheduler"
@@ -51,7 +52,9 @@ class ClusterComponents:
         cloud: "CloudProvider | None",
         candidacy: LeaderElectionSettings | None,
         scheduler: "SchedulerConfiguration | None",
+        skipped_renewals: "SkippedRenewals | None" = None,
     ) -> None:
+        self._skipped_renewals = skipped_renewals
         self.detector = MutationDetector() if config.detect_mutations else None
         self._candidacy = candidacy
         """The leader election settings, or None for no election."""
@@ -132,6 +135,7 @@ class ClusterComponents:
                 steady_nodes=frozenset(
                     each.node_name for each in nodes if isinstance(each, AlwaysHealthyNodeConfig)
                 ),
+                skipped_renewals=self._skipped_renewals,
                 namespace_deletion_delay=config.get_namespace_deletion_delay(),
                 machines=self._machines,
             )

@@ -16,6 +16,7 @@ from kube.controllers.names import SERVICE_ACCOUNTS, TRUST_BUNDLE_PUBLISHER
 
 if TYPE_CHECKING:
     from kube.controllers.kwok.controller import SimulatedMachines
+    from kube.controllers.nodelifecycle.roster import SkippedRenewals
 
 NewController = Callable[[Environment], ManagedController]
 
@@ -97,6 +98,7 @@ class ControllerSettings(Struct, frozen=True, kw_only=True):
     node_monitor_grace_period: float = 50.0
     steady_nodes: frozenset[str] = frozenset()
     """The simulated nodes that send no heartbeats and are not monitored. Upstream has no equivalent setting."""
+    skipped_renewals: "SkippedRenewals | None" = None
     node_eviction_rate: float = 0.1
     """The eviction rate in nodes per second, per zone."""
     namespace_deletion_delay: float = 5.0
@@ -122,6 +124,7 @@ def _build_node_lifecycle_config(module: Any, settings: ControllerSettings) -> A
         startup_grace_period=max(60.0, settings.node_monitor_grace_period),
         rates=module.EvictionRates(normal=settings.node_eviction_rate),
         steady_nodes=settings.steady_nodes,
+        skipped_renewals=settings.skipped_renewals,
     )
 
 

@@ -96,6 +96,9 @@ class StoreFrontend(MemberObserver, ABC):
 
     voters: tuple[int, ...]
 
+    on_outage: Callable[[], None] | None = None
+    """Called when a member stops or an alarm is raised."""
+
     def __init__(  # noqa: PLR0917  # only called by its two subclasses
         self,
         config: StoreConfig,
@@ -207,6 +210,8 @@ class StoreFrontend(MemberObserver, ABC):
         replica = self._replicas[member.id]
         if replica.member is not member:
             return
+        if self.on_outage is not None:
+            self.on_outage()
         self._transport.detach(member.id)
         replica.member = None
         replica.submit = reject_input_when_stopped
@@ -400,6 +405,8 @@ class StoreFrontend(MemberObserver, ABC):
 
     async def activate_alarm(self, alarm: Alarm) -> None:
         """Activates an alarm on all members by writing it to the Raft log."""
+        if self.on_outage is not None:
+            self.on_outage()
         self._log.error(Checked("alarm"), member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 

@@ -54,6 +54,15 @@ class AdmissionChain:
             if (presence := getattr(plugin, "configured_by", None)) is not None:
                 presence.readers.append(self._clear_cached_call_plans)
 
+    def list_configuration_trackers(self, group: str, plural: str) -> list[ResourceEmptinessTracker]:
+        """Returns the trackers of the objects, such as webhooks and quotas, that can affect a resource's admission."""
+        return [
+            presence
+            for plugin in (*self.mutators, *self.validators)
+            if (presence := getattr(plugin, "configured_by", None)) is not None
+            and (plugin.resources is None or (group, plural) in plugin.resources)
+        ]
+
     def _clear_cached_call_plans(self) -> None:
         for plans in self._plans.values():
             plans.clear()

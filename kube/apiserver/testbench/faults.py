@@ -218,6 +218,8 @@ class Faults:
         rule = Rule(next(self._ids), spec, self._unregister_rule)
         self._rules[rule.id] = rule
         self._interceptor.faults = self
+        if self._interceptor.on_fault_added is not None:
+            self._interceptor.on_fault_added()
         for watch in tuple(self._interceptor.watches) if spec.action in WATCH_ACTIONS else ():
             if not rule.takes(watch.call):
                 continue

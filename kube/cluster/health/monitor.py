@@ -43,6 +43,7 @@ class HealthMonitor:
         self._watcher: BlockedLoopReporter | None = None
         self._sentinel: asyncio.Task[bool] | None = None
         """Ends only if the application cancels all tasks. Actors then seem to run, but get no more events."""
+        self.before_check: Callable[[], Awaitable[None]] | None = None
         self._stalls = 0
         self._clock = clock
 
@@ -109,6 +110,8 @@ class HealthMonitor:
             self._checker = checker.HealthChecker(
                 self._cluster, self.evidence, self._watcher, self._tasks, started_at=self._started_at
             )
+        if self.before_check is not None:
+            await self.before_check()
         return await self._checker.check()
 
     async def aclose(self) -> None:

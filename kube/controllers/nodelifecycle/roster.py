@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from itertools import compress
 from operator import attrgetter, is_not
-from typing import Final, Self, TypeVar
+from typing import Final, Protocol, Self, TypeVar
 
 from msgspec import Struct
 
@@ -22,6 +22,18 @@ EXCLUDE_DISRUPTION_LABEL: Final = "node.kubernetes.io/exclude-disruption"
 _get_heartbeat_time: Final = attrgetter("health.probe")
 
 T = TypeVar("T")
+
+
+class SkippedRenewals(Protocol):
+    """The Lease renewals that simulated nodes in this process have skipped. They count as heartbeats."""
+
+    def get_last_skipped_time(self, node: str) -> float:
+        """Returns the monotonic time of the node's last skipped renewal, or minus infinity."""
+
+    def is_written_late(self, lease: Lease) -> bool:
+        """Returns whether this version of a Lease holds a skipped renewal."""
+
+    def forget_node(self, node: str) -> None: ...
 
 
 class ObservedNode(Struct):
@@ -51,7 +63,8 @@ class ObservedNode(Struct):
 
 
 class NodeTracker:
-    def __init__(self, unmonitored: Container[str] = ()) -> None:
+    def __init__(self, unmonitored: Container[str] = (), skipped: SkippedRenewals | None = None) -> None:
+        self._skipped = skipped
         self._unmonitored = unmonitored
         self.nodes: dict[str, ObservedNode] = {}
         self.unsettled: dict[str, None] = {}
@@ -95,7 +108,14 @@ class NodeTracker:
     def record_lease_renewal(self, lease: Lease, now: float) -> None:
         known, renewed = self.nodes.get(lease.metadata.name), lease.spec.renew_time
         if known is not None and renewed and renewed != known.health.renew_time:
-            known.health.renew_time, known.health.probe = renewed, now
+            known.health.renew_time = renewed
+            if self._skipped is None or not self._skipped.is_written_late(lease):
+                known.health.probe = now
+
+    def record_skipped_renewals(self) -> None:
+        if self._skipped is not None:
+            for name, known in self._monitored.items():
+                known.health.probe = max(known.health.probe, self._skipped.get_last_skipped_time(name))
 
     def oldest_heartbeat(self) -> float | None:
         """Returns the last heartbeat time of the node that has been silent longest, or None if no node is monitored."""

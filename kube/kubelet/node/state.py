@@ -19,6 +19,7 @@ from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.admission import NodeResourceUsage, PodAdmissionRejection, check_admission
 from kube.kubelet.node.eviction import check_node_pressure
 from kube.kubelet.node.pre_stop import PreStopHooks
+from kube.kubelet.node.renewal_pause import RenewalSkipper
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
@@ -110,6 +111,8 @@ class NodeState:
         self.network_error = NO_POD_CIDR
         """The reason that pods can't get an IP address yet, or an empty string."""
         self.pre_stop_hooks = PreStopHooks(clock)
+        self.renewal_skipper: RenewalSkipper | None = None
+        """Set while the node is simulated and has no injected fault."""
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
@@ -145,6 +148,12 @@ class NodeState:
         """Report that the Node or the images of the node have changed."""
         if self._change is not None:
             self._change.set()
+        self.resume_renewals()
+
+    def resume_renewals(self) -> None:
+        """Makes sure that the next heartbeat is not skipped."""
+        if self.renewal_skipper is not None:
+            self.renewal_skipper.end_pause(self.config.node_name)
 
     async def wait_for_change(self) -> None:
         self._change = asyncio.Event()
