@@ -29,7 +29,7 @@ COMMANDS: Final = {
         "Print the running cluster's kubeconfig, or merge it into your own.",
     ),
     "env": (
-        "kube.cli.token.command",
+        "kube.cli.env",
         "Print a running cluster's address and a token, for curl and browsers.",
     ),
     "dashboard": ("kube.cli.dashboard", "Print the link to a running cluster's dashboard."),

@@ -5,8 +5,9 @@ and the only running cluster.
 """
 
 import os
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, TypeVar
 
 import click
 
@@ -16,11 +17,23 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import DEFAULT, NamedCluster, list_running_clusters
 
+C = TypeVar("C", bound=Callable[..., Any])
+
 DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
 
 name_option: Final = click.option(
     "--name", callback=validate_cluster_name, help=f"The cluster, as in kube list.  [default: {DEFAULT_HELP}]"
 )
+
+
+def add_cluster_selection_options(function: C) -> C:
+    """Adds the ``--name`` and ``--kubeconfig`` options."""
+    function = click.option(
+        "--kubeconfig",
+        type=click.Path(path_type=Path, dir_okay=False),
+        help="The administrator's kubeconfig, for any cluster.",
+    )(function)
+    return name_option(function)
 
 
 def find_kubeconfig(given: Path | None) -> Path | None:

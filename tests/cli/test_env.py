@@ -9,12 +9,10 @@ import click
 import pytest
 
 from kube import Cluster, write_kubeconfig
-from kube.cli.token import command
+from kube.cli import env as command
 
 
-async def test_the_token_has_the_rights_of_its_role(tmp_path, capsys, monkeypatch):
-    monkeypatch.setattr(command, "run", asyncio.run)  # the command's own runner needs the main thread
-
+async def test_the_token_has_the_rights_of_its_role(tmp_path, capsys):
     async def env(role):
         arguments = ["--kubeconfig", str(tmp_path / "config"), "--role", role, "--output", "json"]
         await asyncio.to_thread(command.env.main, arguments, standalone_mode=False)
@@ -36,9 +34,7 @@ async def test_the_token_has_the_rights_of_its_role(tmp_path, capsys, monkeypatc
 
 @pytest.mark.long
 async def test_a_store_without_a_quorum_is_named(tmp_path, monkeypatch):
-    loop = asyncio.get_running_loop()
-    monkeypatch.setattr(command, "run", lambda call: asyncio.run_coroutine_threadsafe(call, loop).result())
-    monkeypatch.setattr("kube.cli.token.calls.READ_SECONDS", 0.2)
+    monkeypatch.setattr(command, "READ_SECONDS", 0.2)
     async with Cluster(
         nodes=0, replicas=3, scheduler=False, controllers=(), listen=("127.0.0.1", 0)
     ) as cluster:

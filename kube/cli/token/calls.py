@@ -1,25 +1,20 @@
-"""The API calls of ``kube token`` and ``kube env``."""
+"""The API calls of ``kube token``."""
 
 import asyncio
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX, NAMESPACE, TYPE, expires_at
 from kube.api.printers.duration import human_duration
-from kube.api.types.authentication_v1 import TokenRequest, TokenRequestSpec
-from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
-from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, RoleRef, Subject
+from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
-from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
 from kube.apiserver.registry.services.allocation import ServiceIPAndPortRanges
 from kube.base.chance import SeededRandom
-from kube.base.private_files import write_owner_only_file
 from kube.cli.errors import CommandError
 from kube.cli.token.discovery import is_loopback
-from kube.cli.token.join_objects import RBAC, build_bootstrap_objects, build_token_secret
+from kube.cli.token.join_objects import build_bootstrap_objects, build_token_secret
 from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
@@ -27,8 +22,6 @@ from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
-READ_SECONDS: Final = 20.0
-ACCESS_TOKEN_TTL_SECONDS: Final = 24 * 3600
 COLUMNS: Final = ("token", "ttl", "expires", "description")
 
 
@@ -65,41 +58,6 @@ async def create_join_token(
             "the cluster has not signed the token: its controller bootstrapsigner does not run"
         ) from None
     return CreatedToken(host, token, is_loopback(host))
-
-
-async def create_access_token(
-    client: TypedClient, connection: Connection, role: str, ca: Path
-) -> dict[str, str]:
-    """Creates a ServiceAccount token with the rights of the ClusterRole ``role``, and writes the cluster's CA
-    certificate to the path ``ca``. Returns the environment variables for ``kube env``. Raises ApiError or
-    CommandError.
-    """
-    if not connection.ca:
-        raise CommandError("the kubeconfig has no certificate authority, which curl needs")
-    try:
-        async with asyncio.timeout(READ_SECONDS):
-            await client.get(ClusterRole, role)  # binding a missing role would succeed
-    except TimeoutError:
-        raise CommandError(
-            "the cluster does not respond, and can't create a token if its store has no quorum. "
-            "`kubectl get componentstatuses` shows the store's members"
-        ) from None
-    name = f"kube-env-{role.replace(':', '.')}"
-    await _ensure_object_exists(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
-    binding = ClusterRoleBinding(
-        metadata=ObjectMeta(name=name),
-        role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
-        subjects=(Subject(kind="ServiceAccount", name=name, namespace=NAMESPACE),),
-    )
-    await _ensure_object_exists(client, binding)
-    asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_TOKEN_TTL_SECONDS))
-    response = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
-    try:
-        # an atomic write, because another process may be reading the file
-        write_owner_only_file(ca, connection.ca)
-    except OSError as error:
-        raise CommandError(f"cannot write the CA certificate beside the kubeconfig: {error}") from None
-    return {"KUBE_URL": connection.server, "KUBE_CA": str(ca), "KUBE_TOKEN": response.status.token}
 
 
 async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:

@@ -1,22 +1,20 @@
-"""``kube token`` and ``kube env``: tokens for machines that join a cluster, and for HTTP clients."""
+"""``kube token``: tokens for machines that join a cluster."""
 
 import json
-import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import click
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
-from kube.base.shell import format_export
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.leader_election import DURATION
-from kube.cli.flags.options import detect_shell, output_option
+from kube.cli.flags.options import output_option
 from kube.cli.runner import run
-from kube.cli.target import find_kube_up_kubeconfig, name_option
+from kube.cli.target import add_cluster_selection_options, find_kube_up_kubeconfig
 from kube.cli.token import calls
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
@@ -24,7 +22,6 @@ from kube.client.kubeconfig import kubeconfig as files
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
 
-C = TypeVar("C", bound=Callable[..., Any])
 T = TypeVar("T")
 
 
@@ -33,18 +30,8 @@ def token() -> None:
     """Create, list and delete the tokens that machines use to join a cluster."""
 
 
-def _add_cluster_selection_options(function: C) -> C:
-    """Adds the ``--name`` and ``--kubeconfig`` options."""
-    function = click.option(
-        "--kubeconfig",
-        type=click.Path(path_type=Path, dir_okay=False),
-        help="The administrator's kubeconfig, for any cluster.",
-    )(function)
-    return name_option(function)
-
-
 @token.command()
-@_add_cluster_selection_options
+@add_cluster_selection_options
 @click.option(
     "--ttl",
     default="24h",
@@ -69,7 +56,7 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
 
 
 @token.command("list")
-@_add_cluster_selection_options
+@add_cluster_selection_options
 @output_option
 def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     """List a cluster's token IDs (the part before the dot). The rest of a token is secret."""
@@ -83,7 +70,7 @@ def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
 
 
 @token.command()
-@_add_cluster_selection_options
+@add_cluster_selection_options
 @click.argument("tokens", metavar="TOKEN...", nargs=-1, required=True)
 def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
     """Delete tokens, so that no more machines can join with them. Nodes that have already joined are not
@@ -95,46 +82,6 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
     _run_with_client(name, kubeconfig, lambda client, _connection, _now: calls.delete_tokens(client, ids))
     for each in ids:
         click.echo(f"Deleted the token {each}.")
-
-
-@click.command()
-@_add_cluster_selection_options
-@click.option(
-    "--role", default="cluster-admin", show_default=True, help="The token's ClusterRole. view only reads."
-)
-@click.option(
-    "--shell",
-    type=click.Choice(["sh", "powershell"]),
-    help="The syntax of the commands. The default is sh, or powershell on Windows if SHELL is not set.",
-)
-@output_option
-def env(name: str | None, kubeconfig: Path | None, role: str, shell: str | None, output: str) -> None:
-    """Print a running cluster's address and a token as shell commands. For example, this watches all pods:
-
-    \b
-      eval "$(kube env)"
-      curl -N --cacert "$KUBE_CA" -H "Authorization: Bearer $KUBE_TOKEN" \\
-        "$KUBE_URL/api/v1/pods?watch=true"
-
-    In PowerShell, run: kube env | Invoke-Expression
-
-    The token is valid for one day. It belongs to the service account kube-env-ROLE in kube-system, which the
-    command creates and binds to the role. Deleting the account revokes its tokens.
-    """  # noqa: D301  # click needs the \b as a character
-    path = find_kube_up_kubeconfig(kubeconfig, name).absolute()
-    ca = path.with_name(f"{path.name}.ca.crt")
-    variables = _run_with_client(
-        name,
-        path,
-        lambda client, connection, _: calls.create_access_token(client, connection, role, ca),
-    )
-    variables["KUBECONFIG"] = str(path)
-    if output == "json":
-        click.echo(json.dumps(variables))
-    else:
-        for key, value in variables.items():
-            # As text, the line would end in CRLF on Windows, and sh would add the CR to the value.
-            click.echo(os.fsencode(format_export(key, value, shell or detect_shell())))
 
 
 def _run_with_client(
