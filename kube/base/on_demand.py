@@ -4,7 +4,7 @@ Make an import lazy (here or inside a function) only if it is optional, platform
 list. A default cluster starts without these:
 
 - the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
-- the scheduler and NumPy, for a cluster that has no scheduler
+- the scheduler and NumPy, until a pod needs them
 - opt-in features: data directory, configuration files, audit, tracing, programs, feature gates, test bench
 - real nodes and their network
 - custom resources, extension servers, OpenAPI

@@ -15,7 +15,7 @@ asyncio.run(main())
 """
 
 PARTS = (
-    *("aiohttp", "google.protobuf", "grpc", "structlog", "yaml"),
+    *("aiohttp", "google.protobuf", "grpc", "numpy", "structlog", "yaml"),
     *(
         "kube.api.apiextensions.served_resources",
         "kube.api.openapi.documents",
@@ -41,6 +41,7 @@ PARTS = (
         "kube.cri.programs.runner",
         "kube.dashboard",
         "kube.scenarios",
+        "kube.scheduler.scheduler",
         "kube.simulation",
         "kube.tracing.tracer",
         "kube.why.answer",

@@ -15,8 +15,8 @@ from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import MailboxFullError
-from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingCycleRunner
+from kube.actors.scheduler.deferred import SCHEDULER_MAILBOX
 from kube.actors.scheduler.metrics import SchedulerMetrics
 from kube.actors.scheduler.writes import SchedulerWriter
 from kube.api.resources import ResourceTable
@@ -95,7 +95,7 @@ _ALWAYS_DELIVERED_KINDS: Final = frozenset({"Node", "Pod"})
 class SchedulerActor(Actor[Message]):
     """Schedules pods for all profiles."""
 
-    mailbox = MailboxSpec(capacity=8192)
+    mailbox = SCHEDULER_MAILBOX
     refusals = (Exception,)
 
     def __init__(
@@ -108,10 +108,12 @@ class SchedulerActor(Actor[Message]):
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         resources: ResourceTable | None = None,
         detector: MutationDetector | None = None,
+        informers: InformerFactory | None = None,
     ) -> None:
         """``backoff`` is the initial and maximum retry delay for a pod, in seconds. ``resources`` are the
-        resources that the API serves, by default the built-in ones.
+        resources that the API serves, by default the built-in ones. ``informers`` may be running already.
         """
+        self._given_informers = informers
         self._transport = transport
         self._resources = resources
         self._profiles = profiles
@@ -139,7 +141,9 @@ class SchedulerActor(Actor[Message]):
         context = self.context
         self._backlog = Backlog(("pods", POD_CREATIONS), stage="scheduler")
         client = TypedClient(self._transport, resources=self._resources)
-        self.informers = InformerFactory(context, self._transport, client.resources, detector=self._detector)
+        self.informers = self._given_informers or InformerFactory(
+            context, self._transport, client.resources, detector=self._detector
+        )
         self.core = Scheduler(
             context.rng,
             profiles=self._profiles,

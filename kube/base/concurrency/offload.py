@@ -40,6 +40,7 @@ compete with the loop for the GIL.
 """
 _PENDING_THREAD_CALLS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `run_in_thread` calls per loop."""
+_PENDING_IMPORTS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
@@ -125,15 +126,28 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         _PENDING_THREAD_CALLS[loop] -= 1
 
 
+def _is_imported(name: str) -> bool:
+    """A module is in ``sys.modules`` while another thread still runs it, and an import would then block."""
+    module = sys.modules.get(name)
+    return module is not None and not getattr(module.__spec__, "_initializing", False)
+
+
 async def import_in_thread(*modules: str) -> None:
     """Imports large modules without blocking the event loop. The thread ends with this call."""
-    if missing := [name for name in modules if name not in sys.modules]:
+    if missing := [name for name in modules if not _is_imported(name)]:
         loop = asyncio.get_running_loop()
-        with (
-            ThreadPoolExecutor(1) as thread,
-            suppress(NotImplementedError),
-        ):  # a virtual-time loop has no threads
-            await wait_for_thread(loop.run_in_executor(thread, lambda: list(map(import_module, missing))))
+        _PENDING_IMPORTS[loop] = _PENDING_IMPORTS.get(loop, 0) + 1
+        try:
+            # A virtual-time loop has no threads.
+            with ThreadPoolExecutor(1) as thread, suppress(NotImplementedError):
+                await wait_for_thread(loop.run_in_executor(thread, lambda: list(map(import_module, missing))))
+        finally:
+            _PENDING_IMPORTS[loop] -= 1
+
+
+def has_pending_imports(loop: asyncio.AbstractEventLoop) -> bool:
+    """Returns whether any task of this loop is waiting for `import_in_thread`."""
+    return bool(_PENDING_IMPORTS.get(loop))
 
 
 def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:
