@@ -171,14 +171,20 @@ class _RecentCallResults(list[tuple[Any, Any]]):
     """
 
 
+def create_recent_results() -> list[tuple[Any, Any]]:
+    """Returns an empty list for (arguments, result) pairs, which ``clear_memoized_caches`` clears."""
+    known = _RecentCallResults()
+    _ALL_MEMO_CACHES[id(known)] = known
+    return known
+
+
 def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
     """Memoizes the last few calls of a pure function, comparing the arguments by equality.
 
     This suits functions of pod specs: many pods have equal specs, and comparing them is cheaper than
     recomputing the result.
     """
-    known = _RecentCallResults()
-    _ALL_MEMO_CACHES[id(known)] = known
+    known = create_recent_results()
 
     def wrapper(*values: *Values) -> V:
         result: V

@@ -22,8 +22,9 @@ from kube.api.protobuf.generator import ENCODERS
 from kube.api.protobuf.messages import go_type_for_kind, struct_class_for_kind
 from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import fields_of
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery.serializer import decode, encode
+from kube.base.cache import clear_memoized_caches
 from kube.base.wire.protowire import iter_fields
 from tests.api.protobuf.test_decoder import POD
 
@@ -160,3 +161,26 @@ def test_every_field_of_every_served_kind_comes_back(samples):
         assert (
             decode(cls, protobuf_to_json(wrap_in_envelope(api_version, kind, encode_message(obj)))) == obj
         ), kind
+
+
+def build_replica(number, image="web", node=""):
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": image, "uid": image}
+    containers = [{"name": name, "image": image, "env": [{"name": "A", "value": "b"}]} for name in "ab"]
+    metadata = {"name": f"pod-{number}", "ownerReferences": [owner]}
+    return decode(Pod, encode({"metadata": metadata, "spec": {"nodeName": node, "containers": containers}}))
+
+
+def test_a_pod_is_encoded_alike_whichever_pods_came_before_it():
+    variants = [{}, {}, {"node": "a"}, {"node": "b"}, {"image": "x" * 5000}, {"image": "x" * 5000}, {}]
+    pods = [build_replica(number, **variant) for number, variant in enumerate(variants)]
+    alone = []
+    for pod in pods:
+        clear_memoized_caches()
+        alone.append(encode_message(pod))
+    assert [encode_message(pod) for pod in pods] == alone
+
+
+def test_the_pods_of_one_template_share_the_encoding_of_their_spec(monkeypatch):
+    encode_message(build_replica(0))
+    monkeypatch.setitem(ENCODERS, Container, lambda _: pytest.fail("a container was encoded again"))
+    assert b"pod-1" in encode_message(build_replica(1))
