@@ -17,6 +17,7 @@ from kube.base.process.descriptors import are_file_descriptors_scarce, describe_
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.streams import open_connection
 from kube.cri.interface import ContainerState, RuntimeServiceError
+from kube.cri.log_file import GAP_NOTICE
 from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
@@ -113,9 +114,12 @@ class SimulatedStreams:
         log = self.container_log(container_id)
         number = log.available_line_range().stop
         while await log.wait_for_line(number):
-            number = max(number, log.available_line_range().start)
-            await terminal.write(log.read_line(number).text)
-            number += 1
+            if number < (oldest := log.available_line_range().start):
+                await terminal.write(GAP_NOTICE)
+                number = oldest
+            else:
+                await terminal.write(log.read_line(number).text)
+                number += 1
 
 
 def _outlasts_input(container: SimulatedContainer, terminal: Terminal) -> bool:

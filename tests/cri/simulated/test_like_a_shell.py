@@ -9,6 +9,8 @@ from math import inf
 import pytest
 
 from kube.cri.interface import ContainerConfig
+from kube.cri.log_file import GAP_NOTICE
+from kube.cri.simulated import scripted_log
 from tests.cri.conftest import FOREVER, Rig
 from tests.cri.simulated.test_transcript import Terminal
 
@@ -135,3 +137,12 @@ async def test_with_stdin_once_an_attach_lasts_until_the_container_exits(rig: Ri
     await rig.advance(2)
     await attached
     assert terminal.out == b"done\n"
+
+
+async def test_an_attached_client_that_falls_behind_is_told_of_the_gap(rig: Rig, monkeypatch):
+    monkeypatch.setattr(scripted_log, "MAX_LINES", 2)
+    container = await start(rig, ("sh", "-c", "sleep 1; echo a; echo b; echo c; echo d"), stdin_once=True)
+    attached = asyncio.create_task(rig.streams.attach(container, terminal := Terminal()))
+    await rig.advance(2)
+    await attached
+    assert terminal.out == GAP_NOTICE + b"c\nd\n"
