@@ -36,7 +36,7 @@ from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.program_records import ProgramRecords
+from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.store.errors import StoreError

@@ -25,7 +25,7 @@ from kube.cri.programs.network import Address, PodNetwork, check_address
 from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
 from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
-from kube.kubelet.volumes.host_programs import open_provisioned_volumes
+from kube.kubelet.programs.volumes import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
 from kube.store.kv import Store

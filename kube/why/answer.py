@@ -27,7 +27,7 @@ from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, simulate_command
 from kube.kubelet.container import all_containers
 from kube.kubelet.events import UNSUPPORTED_BY_PROGRAM
 from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
-from kube.kubelet.runtimes.unsupported import list_unsupported_fields
+from kube.kubelet.programs.unsupported import list_unsupported_fields
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
 from kube.why.evidence import Finding, PodEvidence, event_last_seen_time

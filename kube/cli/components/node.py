@@ -31,7 +31,7 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.program_records import ProgramRecords
+from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.sdk.programs.program import PodProgram
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
@@ -135,7 +135,7 @@ def _open_volumes(
     system: ActorSystem, transport: HTTPTransport, directories: PodDirectories
 ) -> ProvisionedVolumes:
     """From now on, the files of deleted PersistentVolumes are removed. Raises OSError."""
-    from kube.kubelet.volumes.host_programs import open_provisioned_volumes  # noqa: PLC0415  # lazy import: few nodes run host programs
+    from kube.kubelet.programs.volumes import open_provisioned_volumes  # noqa: PLC0415  # lazy import: few nodes run host programs
 
     volumes = open_provisioned_volumes(directories)
     if directories.kept is None:

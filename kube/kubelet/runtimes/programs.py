@@ -30,9 +30,9 @@ from kube.kubelet.containers.service_environment import MASTER, build_env_vars_f
 from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
+from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
+from kube.kubelet.programs.volumes import HostProgramVolumeManager
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
-from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
-from kube.kubelet.volumes.host_programs import HostProgramVolumeManager
 
 MAX_SERVICE_LINKS: Final = 50
 """Coroutines in a namespace with more Services get no variables for them, because each needs a listener."""

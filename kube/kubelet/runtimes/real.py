@@ -32,9 +32,9 @@ from kube.kubelet.node.image_collection import ImageGCManager
 from kube.kubelet.node.log_rotation import LogRotator
 from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
+from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.runtimes.files import VolumeMountingRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
-from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.volumes.expansion import LocalVolumeExpander
 from kube.kubelet.volumes.manager import OnDiskVolumeManager
 

@@ -7,7 +7,7 @@ import pytest
 from kube import Cluster, ImageRule
 from kube.api.types.core_v1 import Container
 from kube.cri.programs.preflight import check_rules
-from kube.kubelet.runtimes.unsupported import describe_changed_command
+from kube.kubelet.programs.unsupported import describe_changed_command
 from tests.cri.programs.workloads import build_pod
 
 

@@ -13,7 +13,7 @@ from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.program_records import ProgramRecords
+from kube.kubelet.programs.records import ProgramRecords
 from tests.apiserver.conftest import store as store  # noqa: PLC0414  # a fixture
 from tests.cri.programs.workloads import build_pod, idle, wait_for_reason
 

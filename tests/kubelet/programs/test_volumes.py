@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Pod
 from kube.cri.programs.directories import PodDirectories
 from kube.kubelet.container import VolumeError
 from kube.kubelet.containers.downward import PodRuntimeInfo
-from kube.kubelet.volumes.host_programs import HostProgramVolumeManager, open_provisioned_volumes
+from kube.kubelet.programs.volumes import HostProgramVolumeManager, open_provisioned_volumes
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import build_pod
 

@@ -12,7 +12,7 @@ from kube.api.types.core_v1 import Pod
 from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.rules import find_image_rule
-from kube.kubelet.runtimes.unsupported_event import UnsupportedFieldReporter
+from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from tests.cri.programs.workloads import build_pod, idle
 
 RULES = [
@@ -49,7 +49,11 @@ async def report(fields, *, has_containers=False):
     ("fields", "message"),
     [
         ({"command": ["a"]}, "command has no effect"),
-        ({"command": ["a"], "image": "app"}, "command has no effect unless the rule is a host image"),
+        (
+            {"command": ["a"], "image": "app"},
+            "command has no effect unless the rule is a host image; "
+            "on Linux, --runtime process runs the programs in containers",
+        ),
         ({"command": ["a"], "image": "plain"}, None),
         ({"command": ["kube", "program", "a:b"]}, None),
         ({"env": [{"name": "A"}], "envFrom": [{}], "image": "plain"}, None),

@@ -12,7 +12,7 @@ from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects.data import read_string_data
-from kube.kubelet.runtimes import unsupported
+from kube.kubelet.programs import unsupported
 
 
 class UnsupportedFieldReporter:
