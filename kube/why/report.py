@@ -179,6 +179,12 @@ class _UnreadyReportBuilder:
             )
             block[0] += f", pods: {', '.join(states) or 'none'}"
             block += _format_findings(workload.findings)
+        if pod is not None and pod.commands_not_run:
+            block.append(
+                f"  The pod {pod.name} is simulated, and the command of {', '.join(pod.commands_not_run)} was not "
+                "run. Use only sleep, echo and exit, without redirections or pipes, or give its image a program, "
+                "or use real containers."
+            )
         if pod is None or (workload is not None and not pod.findings):
             return
         state = f"{pod.status}, {pod.ready} ready, restarts: {pod.restarts}"

@@ -65,6 +65,20 @@ async def test_a_crash_is_explained_with_its_log_and_without_secrets(
     assert any("exit code 3" in text and "| denied *** ***" in text for text in texts)
 
 
+@pytest.mark.parametrize(("script", "is_ignored"), [("echo boom >&2; exit 1", True), ("sleep 999", False)])
+async def test_a_failed_wait_says_that_a_simulated_command_was_not_run(
+    kube_cluster: Cluster, script: str, is_ignored: bool
+) -> None:
+    client = kube_cluster.client
+    await client.apply(deployment("web", script))
+    await client.wait_for("deployment/web")
+    (pod,) = await client.list("pods", namespace="default")
+    for target, selector in ((f"pod/{pod.metadata.name}", None), ("pods", "app=web"), ("deploy/web", None)):
+        with pytest.raises(TimeoutError) as raised:
+            await client.wait_for(target, "CrashLoopBackOff", label_selector=selector, timeout=0.2)
+        assert ("is simulated, and the command of main was not run. Use" in str(raised.value)) == is_ignored
+
+
 async def test_a_missing_object_is_named_with_its_namesakes(kube_cluster: Cluster) -> None:
     client = kube_cluster.client
     assert (await failure(client, "service", "kubernetes", namespace="kube-system")).splitlines() == [
