@@ -13,7 +13,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
 from kube.cluster.health import fights
 from kube.cluster.health.interface import CheckedCluster
-from kube.cluster.health.review import Review, TroubledPod, open_object_entry
+from kube.cluster.health.review import LostReadiness, Review, TroubledPod, open_object_entry
 from kube.health.evidence import Evidence
 from kube.health.ledger import RECENT_SECONDS, RECOVERY_SECONDS, START_SECONDS, Ledger, WaitTracker, shorten
 from kube.sdk.client import Client
@@ -42,6 +42,7 @@ class ObjectChecker:
         self._waits = WaitTracker()
         self._ledger = Ledger()
         self._webhooks: dict[str, None] = {}
+        self._lost_readiness: dict[str, LostReadiness] = {}
         self._valid_until = 0.0
 
     async def check(self, ledger: Ledger) -> None:
@@ -67,8 +68,10 @@ class ObjectChecker:
                 self._waits,
                 started_at=self._started_at,
                 has_failing_webhook=has_failing_webhook,
+                lost_readiness=self._lost_readiness,
             )
             await review.run()
+            self._lost_readiness = review.lost_readiness
             await self._check_fights(own)
             await self._explain_pods(review.troubled_pods)
             self._ledger = own

@@ -1,7 +1,7 @@
 """Judges the nodes, workloads and other objects of a cluster in one pass, and relates them to each other."""
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from math import inf
 from typing import Any, Final, NamedTuple
 
@@ -9,13 +9,14 @@ from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.helpers.nodes import is_simulated
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.readiness import ROLLOUT_KINDS, is_status_current
-from kube.api.types.core_v1 import Container, ContainerStatus, Pod, Service
+from kube.api.types.core_v1 import Container, ContainerStatus, Pod, PodTemplateSpec, Service
 from kube.apimachinery.meta.accessor import controller_of, has_condition, is_controlled_by
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.cluster.health import rules
 from kube.cluster.health.components import iter_workload_failures
 from kube.cluster.health.interface import CheckedCluster
 from kube.cluster.health.rules import WORKLOAD_KINDS, Trouble
+from kube.cri.programs.network import find_target_ports
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.simulated.exec_commands import parse_command
 from kube.health.evidence import Evidence
@@ -48,6 +49,14 @@ class TroubledPod(NamedTuple):
     seconds: float = 0.0
 
 
+class LostReadiness(NamedTuple):
+    """A workload's failure, which outlasts the deletion of the pod that showed it."""
+
+    pod_name: str
+    template: PodTemplateSpec
+    seen_at: float
+
+
 class Review:
     def __init__(
         self,
@@ -59,7 +68,11 @@ class Review:
         *,
         started_at: float,
         has_failing_webhook: bool,
+        lost_readiness: Mapping[str, LostReadiness],
     ) -> None:
+        self._previous_lost_readiness = lost_readiness
+        self.lost_readiness: dict[str, LostReadiness] = {}
+        """By the UID of the workload. Pass it to the next review."""
         self._has_failing_webhook = has_failing_webhook
         self.troubled_pods: list[TroubledPod] = []
         self._tracebacks = evidence.tracebacks
@@ -97,7 +110,7 @@ class Review:
         await self._check_workloads()
         async for service in _iterate(self._objects["Service"]):
             if service.spec.selector and service.spec.type != "ExternalName":
-                self._check_service(service)
+                await self._check_service(service)
         for kind, objects in self._objects.items():
             if kind not in ("Pod", "Node"):
                 await self._check_kind(kind, objects)
@@ -236,6 +249,7 @@ class Review:
 
     def _check_rollout(self, top: Any, pods: list[Pod], entry: Entry) -> None:
         meta = top.metadata
+        self._check_replacements(top, pods, entry)
         for trouble in rules.iter_bad_conditions(top, self._now):
             entry.record_trouble(*trouble)
         stalled = self._waits.measure((meta.uid, meta.resource_version), done=0, waiting=1)
@@ -247,6 +261,17 @@ class Review:
             elif not has_condition(autoscaler.status.conditions, "ScalingActive"):
                 detail = f"it is scaled to zero, and its autoscaler {autoscaler.metadata.name} is not active"
                 entry.record("not checked", f"{detail}. Setting replicas to 0 turns an autoscaler off")
+
+    def _check_replacements(self, top: Any, pods: list[Pod], entry: Entry) -> None:
+        """Deleting a pod that has lost its readiness repairs nothing until its replacement is ready."""
+        lost = self._previous_lost_readiness.get(top.metadata.uid)
+        if lost is None or top.metadata.uid in self.lost_readiness or lost.template != top.spec.template:
+            return
+        ready, wanted = rules.count_replicas(top, pods)
+        # After a long gap between checks, the workload may have recovered unseen.
+        if ready < wanted and self._now - lost.seen_at <= RECENT_SECONDS + GRACE_SECONDS:
+            self.lost_readiness[top.metadata.uid] = lost._replace(seen_at=self._now)
+            entry.record("unhealthy", f"it has not recovered since pod {lost.pod_name} lost its readiness")
 
     async def _check_pods(self, top: Any, pods: list[Pod], entry: Entry) -> None:
         troubles = [
@@ -287,6 +312,9 @@ class Review:
         if is_pod_ready(pod):
             return None
         if rules.has_lost_readiness(pod, now):
+            if top.kind in ROLLOUT_KINDS:
+                lost = LostReadiness(pod.metadata.name, top.spec.template, now)
+                self.lost_readiness[top.metadata.uid] = lost
             return Trouble("it is no longer ready")
         seconds = min(rules.measure_readiness_age(pod, now), now - self._started_at)
         for kind, name in rules.iter_required_objects(pod) if pod.status.phase == "Pending" else ():
@@ -389,7 +417,7 @@ class Review:
                 )
                 entry.record_trouble("it has no pod", stalled, inf if is_queued else START_SECONDS)
 
-    def _check_service(self, service: Service) -> None:
+    async def _check_service(self, service: Service) -> None:
         entry, selector = open_object_entry(self._ledger, service), service.spec.selector.items()
         pods = select_pods(service, self._find_candidates("pod", service))
         for each in () if pods else self._find_candidates("template", service):
@@ -407,8 +435,20 @@ class Review:
                     START_SECONDS,
                 )
         if pods:
-            ready = sum(map(is_pod_ready, pods))
-            entry.record("healthy" if ready else "not checked", f"{ready} of its {len(pods)} pods are ready")
+            ready = list(filter(is_pod_ready, pods))
+            detail = f"{len(ready)} of its {len(pods)} pods are ready"
+            entry.record("healthy" if ready else "not checked", detail)
+            if ready and self._cluster.config.image_rules:
+                await self._check_target_ports(service, ready, entry)
+
+    async def _check_target_ports(self, service: Service, ready: list[Pod], entry: Entry) -> None:
+        network = self._cluster.machines.programs.runner.network
+        for port in sorted(set(find_target_ports(service, ready[0]).values())):
+            if await network.refuses_connections(ready, port):
+                # Without a readiness probe, a pod is ready before it listens.
+                seconds = min(rules.measure_readiness_age(each, self._now) for each in ready)
+                detail = f"it refuses connections, because no ready pod listens on its targetPort {port}"
+                entry.record_trouble(detail, seconds, START_SECONDS)
 
     def _find_candidates(self, index: str, service: Service) -> list[Any]:
         namespace = service.metadata.namespace

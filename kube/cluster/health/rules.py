@@ -10,7 +10,7 @@ from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.helpers.resources import pod_requests, to_amounts
 from kube.api.helpers.taints import find_untolerated_taint
-from kube.api.readiness import HEALTH_CONDITIONS, ROLLOUT_KINDS, is_ready
+from kube.api.readiness import HEALTH_CONDITIONS, ROLLOUT_KINDS, count_outdated_pods, is_ready
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ContainerStatus, Node, Pod
 from kube.apimachinery.meta.accessor import find_condition
@@ -62,16 +62,29 @@ def find_container_trouble(pod: Pod, now: float, started_at: float) -> Trouble |
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         is_retried = pod.spec.restart_policy == "OnFailure" and each.restart_count + 1 < JOB_ATTEMPTS
         waiting = each.state.waiting
+        is_expected = is_retried or _has_recycled_itself(pod, each)
         if waiting is not None and waiting.reason not in _STARTING_REASONS:
-            limit = inf if is_retried and waiting.reason == "CrashLoopBackOff" else 0.0
+            limit = inf if is_expected and waiting.reason == "CrashLoopBackOff" else 0.0
             troubles.append(Trouble(f"the container {each.name} is in {waiting.reason}", limit=limit))
         elif trouble := _find_restart(each, now, started_at):
-            troubles.append(trouble._replace(limit=inf) if is_retried else trouble)
+            troubles.append(trouble._replace(limit=inf) if is_expected else trouble)
     return min(troubles, key=lambda each: each.limit, default=None)
 
 
+def _has_recycled_itself(pod: Pod, status: ContainerStatus) -> bool:
+    """Returns whether a container has worked for a while, and then exited with 0 of its own accord."""
+    end = status.state.terminated or status.last_state.terminated
+    if end is None or end.exit_code or not (end.started_at and end.finished_at):
+        return False
+    # A server that is stopped for a failed probe often exits with 0 too, and its status looks the same.
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    if any(each.liveness_probe or each.startup_probe for each in containers if each.name == status.name):
+        return False
+    return to_seconds(end.finished_at) - to_seconds(end.started_at) >= RECOVERY_SECONDS
+
+
 def _find_restart(status: ContainerStatus, now: float, started_at: float) -> Trouble | None:
-    """A container that has exited repeatedly keeps failing until it has outlived its previous run."""
+    """A container that has exited three times keeps failing until it has outlived its previous run."""
     end, state = status.last_state.terminated, status.state
     if end is None or not (end.started_at and end.finished_at) or end.reason == "ContainerStatusUnknown":
         return None
@@ -80,7 +93,8 @@ def _find_restart(status: ContainerStatus, now: float, started_at: float) -> Tro
     lifetime = to_seconds(end.finished_at) - to_seconds(end.started_at)
     uptime = measure_age(state.running.started_at, now) if state.running else 0.0
     detail = f"the container {status.name} has restarted after the exit code {end.exit_code}"
-    if status.restart_count > 1 and lifetime < DEADLINE_SECONDS and uptime < lifetime + RECOVERY_SECONDS:
+    recovery = RECOVERY_SECONDS + (lifetime if status.restart_count > 2 else 0.0)
+    if status.restart_count > 1 and lifetime < DEADLINE_SECONDS and uptime < recovery:
         return Trouble(detail)
     return Trouble(detail, limit=inf) if uptime < RECOVERY_SECONDS else None
 
@@ -210,14 +224,22 @@ def iter_bad_conditions(obj: Any, now: float, *, is_starting: bool = False) -> I
             yield Trouble(detail, seconds, limit)
 
 
+def count_replicas(workload: Any, pods: Sequence[Pod]) -> tuple[int, int]:
+    """Returns how many pods are ready, and how many are wanted."""
+    is_daemon = workload.kind == "DaemonSet"
+    wanted = workload.status.desired_number_scheduled if is_daemon else workload.spec.replicas
+    return sum(is_pod_ready(each) and not each.metadata.deletion_timestamp for each in pods), wanted
+
+
 def judge_rollout(
     workload: Any, pods: Sequence[Pod], now: float, stalled_seconds: float, entry: Entry
 ) -> None:
     """``stalled_seconds`` is the time for which the workload has not changed."""
     is_daemon = workload.kind == "DaemonSet"
-    wanted = workload.status.desired_number_scheduled if is_daemon else workload.spec.replicas
-    ready = sum(is_pod_ready(each) and not each.metadata.deletion_timestamp for each in pods)
+    ready, wanted = count_replicas(workload, pods)
     detail = f"{ready} of {wanted} pods are ready"
+    existing = workload.status.current_number_scheduled if is_daemon else workload.status.replicas
+    prefix = "its rollout is unfinished, and " if count_outdated_pods(workload, existing) else ""
     if is_daemon and not wanted:
         entry.record("not checked", "no node matches it")
     elif is_ready(workload):
@@ -232,10 +254,10 @@ def judge_rollout(
         entry.record("healthy", f"its rollout advances, and {detail}")
     elif entry.details or any(each.metadata.deletion_timestamp for each in pods):
         status: Status = "unhealthy" if entry.status == "unhealthy" else "not checked"
-        entry.record(status, f"its rollout is unfinished, and {detail}")
+        entry.record(status, prefix + detail)
     else:
         limit = START_SECONDS + (workload.spec.min_ready_seconds or 0)
-        entry.record_trouble(f"its rollout is unfinished, and {detail}", stalled_seconds, limit)
+        entry.record_trouble(prefix + detail, stalled_seconds, limit)
 
 
 def iter_node_troubles(node: Node, lease: Lease | None, now: float, started_at: float) -> Iterator[Trouble]:

@@ -12,6 +12,7 @@ from kube.api.validation.checks import parse_ip
 from kube.base.streams import open_connection
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
+from kube.cri.programs.listening_sockets import select_listening
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK, PortPool, find_bind_error, has_listener
 from kube.cri.programs.rules import ImageRule
@@ -159,6 +160,19 @@ class PodNetwork:
             if await program.is_listening(port):
                 return Backend((LOOPBACK, port), program)
         return None if pod.target is None else Backend(pod.target, None)
+
+    async def refuses_connections(self, pods: Sequence[Pod], port: int) -> bool:
+        """Returns whether one of the pods has refused a connection to the port, and none listens on it now."""
+        uids = {each.metadata.uid for each in pods}
+        ips = {each.status.pod_ip for each in pods}
+        found = [each for ip in ips for each in self._pods_by_ip.get(ip, ()) if each.uid in uids]
+        if len(found) < len(pods) or not any(port in each.refused_ports for each in found):
+            return False
+        for pod in found:
+            backend = await self.find_backend(pod, port)
+            if backend is not None and (backend.program is None or select_listening([backend.address])):
+                return False
+        return True
 
     async def resolve_address(self, pod: ProgramPod | None, name: str, port: int) -> Address:  # noqa: ARG002  # for subclasses
         """Implements ``PodProgram.address``, and without a pod ``Cluster.address``."""

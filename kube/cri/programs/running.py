@@ -201,6 +201,8 @@ class ProgramPod(Struct, eq=False):
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
     """The running programs, by container name."""
+    refused_ports: set[int] = field(default_factory=set)
+    """The ports to which a client could not connect. The pod may have started to listen since."""
     is_starting_container: bool = False
     is_removed: bool = False
     """A task that outlives its pod must not take ports, because nothing would release them."""

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 
@@ -65,7 +65,13 @@ def create_programs():
         await asyncio.start_server(lambda _, writer: writer.close(), pod.host, pod.port(8080))
         await hang()
 
-    functions = (work, fail_once, crash_once, crash_later, serve_later, crash, hang)
+    async def recycle(_):
+        await asyncio.sleep(12)
+
+    async def exit_at_once(_):
+        return 0
+
+    functions = (recycle, exit_at_once, work, fail_once, crash_once, crash_later, serve_later, crash, hang)
     return {each.__name__.replace("_", "-"): each for each in functions}
 
 
@@ -96,6 +102,7 @@ ORDINARY = {
     "Job retried in place": build_job(image="fail-once", pod={"restartPolicy": "OnFailure"}),
     "retried init container": build_workload(pod={"initContainers": [{"name": "a", "image": "fail-once"}]}),
     "single crash": build_workload(image="crash-once"),
+    "worker that recycles itself": build_workload(image="recycle"),
     "Jobs queue for a quota": [QUOTA, build_job("a"), build_job("b"), build_job("c")],
     "paused Deployment": build_workload(paused=True),
     "gated Job": build_job(pod={"schedulingGates": [{"name": "example.com/queue"}]}),
@@ -125,7 +132,8 @@ async def test_jobs_that_queue_for_room_are_not_red_unless_they_can_never_fit():
 SECRET_VOLUME = {"volumes": [{"name": "a", "secret": {"secretName": "tls"}}]}
 BREAKS = {
     "crash loop": (build_workload(image="crash", replicas=2), 5, "KeyError: 'plan'"),
-    "slow crash loop": (build_workload(image="crash-later"), 185, "KeyError: 'plan'"),
+    "slow crash loop": (build_workload(image="crash-later"), 285, "KeyError: 'plan'"),
+    "immediate exit with 0": (build_workload(image="exit-at-once"), 5, "exit code 0"),
     "failing Job": (build_job(image="crash"), 40, "KeyError: 'plan'"),
     "missing Secret": (
         build_workload(pod=SECRET_VOLUME, container={"volumeMounts": [{"name": "a", "mountPath": "/tls"}]}),
@@ -173,6 +181,104 @@ async def test_a_crash_loop_that_has_ended_shows_as_repaired():
         is_broken = False
         await cluster.client.wait_for("deployment/web")
         assert (await sample(cluster, 12))[-1] == []
+
+
+@on_virtual_time
+async def test_two_crashes_show_as_repaired_soon_after_the_restart():
+    lifetimes = [30, 30]
+
+    async def serve(_):
+        await asyncio.sleep(lifetimes.pop() if lifetimes else 9999)
+        return 1
+
+    async with create_cluster(programs={"web": serve}, manifests=build_workload()) as cluster:
+        assert (await sample(cluster, 65))[-1]
+        await cluster.client.wait_for("deployment/web")
+        await sample(cluster, 12)
+        await assert_no_alarm(cluster, 60)
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+@on_virtual_time
+async def test_a_workload_stays_red_while_the_replacement_of_an_unready_pod_is_unready_too(kind):
+    is_up, is_down = asyncio.Event(), asyncio.Event()
+
+    async def serve(pod):
+        await asyncio.sleep(20)
+        await is_up.wait()
+        async with await asyncio.start_server(lambda _, writer: writer.close(), pod.host, pod.port(8080)):
+            await is_down.wait()
+        await hang()
+
+    web = build_workload(kind, container={"readinessProbe": TCP_PROBE | {"periodSeconds": 1}}, replicas=2)
+    async with create_cluster(programs={"web": serve}, manifests=web) as cluster:
+        is_up.set()
+        await assert_no_alarm(cluster, 60)
+        is_up.clear()
+        is_down.set()
+        (alarm,) = (await sample(cluster, 6))[-1]
+        assert alarm.endswith("; 0 of 2 pods are ready")
+        await cluster.client.delete_collection("pods", namespace="default")
+        assert {len(each) for each in await sample(cluster, 100)} == {1}
+        is_down.clear()
+        is_up.set()
+        await sample(cluster, 30)  # a StatefulSet starts its second pod only now
+        await assert_no_alarm(cluster, 5)
+        await cluster.client.delete_collection("pods", namespace="default")
+        await assert_no_alarm(cluster, 60)
+        await asyncio.sleep(0.5)  # probes are in flight at every whole second
+
+
+@on_virtual_time
+async def test_a_rollout_is_called_unfinished_while_pods_of_an_old_template_remain():
+    async with create_cluster(programs=create_programs(), manifests=build_workload(image="hang")) as cluster:
+        await cluster.client.wait_for("deployment/web")
+        await cluster.client.apply(build_workload(image="hang", container={"readinessProbe": TCP_PROBE}))
+        await asyncio.sleep(15.5)
+        assert "its rollout is unfinished" in (await find_check(cluster, "Deployment web")).detail
+
+
+@on_virtual_time
+async def test_a_controller_that_is_slower_than_its_requeue_interval_is_red_only_if_it_hangs():
+    seconds = 5
+
+    async def poll(*_):
+        await asyncio.sleep(seconds)
+        return "1s"
+
+    async with create_cluster() as cluster, kube.Controller("secrets", poll).running(cluster.client):
+        await cluster.client.apply([build_object("Secret", name) for name in "abcdefghij"])
+        await assert_no_alarm(cluster, 120)
+        seconds = 9999
+        assert (await sample(cluster, 40))[-1]
+
+
+async def test_a_service_is_red_while_no_pod_listens_on_the_port_that_has_refused_a_connection():
+    may_listen, listeners = asyncio.Event(), asyncio.Queue()
+
+    async def serve(pod):
+        await may_listen.wait()
+        async with await asyncio.start_server(lambda _, writer: writer.close(), pod.host, pod.port(8080)):
+            listeners.put_nowait(pod)
+            await hang()
+
+    service = build_object("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 8080}]})
+    manifests = [build_workload(replicas=2), service]
+    async with kube.Cluster(programs={"web": serve}, manifests=manifests) as cluster:
+        await cluster.client.wait_for("deployment/web")
+        address = await cluster.address("web", 8080)
+        with suppress(ConnectionError):
+            reader, writer = await asyncio.open_connection(*address)
+            with closing(writer):
+                await reader.read()
+        assert (
+            "no ready pod listens on its targetPort 8080" in (await find_check(cluster, "Service web")).detail
+        )
+        await cluster.advance(20)
+        assert (await find_check(cluster, "Service web")).status == "unhealthy"
+        may_listen.set()
+        await listeners.get()
+        assert (await find_check(cluster, "Service web")).status == "healthy"
 
 
 async def test_a_hint_does_not_replace_the_exception():

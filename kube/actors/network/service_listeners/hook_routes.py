@@ -113,6 +113,7 @@ class HookRoutes:
             backend = await self._find_backend(pod, port)
             if backend is not None and (backend.program is None or select_listening([backend.address])):
                 return True
+            pod.refused_ports.add(port)
         return False
 
     def find_missed_service(self, pod: ProgramPod, host: str, port: int) -> str:

@@ -68,7 +68,10 @@ class Relay:
             if self._faults.active and not await connection.wait_for_handshake():
                 return True
             backend = await self._find_backend(pod, port)
-            return backend is not None and await _forward_to_backend(connection, backend)
+            if backend is not None and await _forward_to_backend(connection, backend):
+                return True
+            pod.refused_ports.add(port)
+            return False
         finally:
             self._faults.forget(connection)
 
