@@ -22,6 +22,7 @@ RULES = [
     ImageRule(image="plain", command="a"),
 ]
 WRITABLE, ON_DISK = "/data is writable despite readOnly", "/data is on disk, and has no size limit"
+REMEDY = "on Linux, --runtime process runs the programs in containers"
 
 
 def mount(source, **options):
@@ -51,8 +52,7 @@ async def report(fields, *, has_containers=False):
         ({"command": ["a"]}, "command has no effect"),
         (
             {"command": ["a"], "image": "app"},
-            "command has no effect unless the rule is a host image; "
-            "on Linux, --runtime process runs the programs in containers",
+            f"command has no effect unless the rule is a host image; {REMEDY}",
         ),
         ({"command": ["a"], "image": "plain"}, None),
         ({"command": ["kube", "program", "a:b"]}, None),
