@@ -271,7 +271,8 @@ async def observe(cluster_class, action, seed):
         return dict(witness.histories), requests
 
 
-@pytest.mark.parametrize(("seed", "name"), list(enumerate(ACTIONS)))
+# The controller checks nodes every five seconds, so one seed can hide a heartbeat that is counted too late.
+@pytest.mark.parametrize(("seed", "name"), [*enumerate(ACTIONS), (0, "partition"), (1, "partition")])
 def test_a_client_sees_the_same_with_and_without_skipped_renewals(seed, name):
     expected, all_requests = run(observe(OrdinaryCluster, ACTIONS[name], seed))
     seen, requests = run(observe(Cluster, ACTIONS[name], seed))
