@@ -1,4 +1,4 @@
-# Traefik behind a load balancer, and an Ingress for the Service of real-pod.yaml: see docs/guides/reach.md.
+# Traefik behind a load balancer, and an Ingress for the Service of real-pod.yaml: see docs/guides/real-nodes.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: traefik, namespace: default}

@@ -2,6 +2,7 @@
 
 import inspect
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 
 import click
@@ -43,7 +44,19 @@ def row(option: click.Option) -> str:
     return f"| `{usage}` | {text((option.help or '') + notes)} |"
 
 
-def sections(command: click.Command, path: str) -> Iterator[str]:
+def describe_options(options: list[click.Option], path: str, first_use: dict[str, str]) -> Iterator[str]:
+    """Describes an option only at the first command that has it. ``first_use`` maps table rows to commands."""
+    by_command: dict[str, list[click.Option]] = defaultdict(list)
+    for option in options:
+        by_command[first_use.setdefault(row(option), path)].append(option)
+    if own := by_command.pop(path, None):
+        yield "\n".join(("| Option | Meaning |", "|---|---|", *map(row, own)))
+    for other, shared in by_command.items():
+        names = ", ".join(f"`{max(option.opts, key=len)}`" for option in shared)
+        yield f"Options shared with [`{other}`](#{other.replace(' ', '-')}): {names}."
+
+
+def sections(command: click.Command, path: str, first_use: dict[str, str]) -> Iterator[str]:
     context = click.Context(command)
     if path != "kube":
         arguments = [each.human_readable_name for each in command.params if isinstance(each, click.Argument)]
@@ -54,14 +67,13 @@ def sections(command: click.Command, path: str) -> Iterator[str]:
             is_verbatim = paragraph.startswith("\b")
             yield f"```{paragraph[1:]}\n```" if is_verbatim else text(paragraph)
         options = [each for each in command.params if isinstance(each, click.Option) and not each.hidden]
-        if options:
-            yield "\n".join(("| Option | Meaning |", "|---|---|", *map(row, options)))
+        yield from describe_options(options, path, first_use)
     if isinstance(command, click.Group):
         for name in command.list_commands(context):
-            yield from sections(command.get_command(context, name), f"{path} {name}")
+            yield from sections(command.get_command(context, name), f"{path} {name}", first_use)
 
 
 def page() -> str:
-    whole = "\n\n".join((HEAD.rstrip(), *sections(kube, "kube"))) + "\n"
+    whole = "\n\n".join((HEAD.rstrip(), *sections(kube, "kube", {}))) + "\n"
     # On Windows, the help shows default paths with backslashes.
     return re.sub(r"~\\\S+", lambda found: found[0].replace("\\", "/"), whole)

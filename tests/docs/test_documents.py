@@ -33,6 +33,8 @@ class Block:
     line: int
     language: str
     text: str
+    section: str = ""
+    """The second-level heading above it."""
 
     @property
     def name(self) -> str:
@@ -47,7 +49,8 @@ def blocks(document: Path) -> Iterator[Block]:
     text = document.read_text(encoding="utf-8")
     for match in re.finditer(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL):
         line = text.count("\n", 0, match.start()) + 2
-        yield Block(document, line, match.group(1), match.group(2))
+        headings = ["", *re.findall(r"^## (.*)", text[: match.start()], re.MULTILINE)]
+        yield Block(document, line, match.group(1), match.group(2), headings[-1])
 
 
 NAMED = re.compile(r"# (\w+\.(?:py|yaml))\n")
@@ -142,14 +145,14 @@ def shows(printed: str, expected: list[str], *, ages: bool = True) -> bool:
     )
 
 
-REAL = ("images.md", "reach.md", "real-nodes.md")
-"""Pages about real containers, which test_real_containers runs."""
-ELSEWHERE = (*REAL, "watching.md", "high-availability.md")
-"""The pages whose commands have tests of their own."""
+REAL = ("Start real nodes", "Pull and import images", "Reach your app from the host")
+"""The sections about real containers, which test_real_containers runs."""
+ELSEWHERE = (*REAL, "High availability")
+"""The sections whose commands have tests of their own, as all of watching.md does."""
 CONSOLE = [
     pytest.param(document, id=str(document.relative_to(REPOSITORY)))
     for document in DOCUMENTS
-    if document.name not in ELSEWHERE
+    if document.name != "watching.md"
     and any(block.language in ("console", "pycon") for block in blocks(document))
 ]
 
@@ -162,6 +165,8 @@ def test_commands(document: Path, tmp_path: Path) -> None:
     with ExitStack() as cleanup:
         terminals = Terminals(document, tmp_path / "home", cleanup)
         for written in blocks(document):
+            if written.section in ELSEWHERE:
+                continue
             block = replace(written, text=re.sub(r"\b23\d{3}\b", lambda port: ports[port[0]], written.text))
             if block.language == "pycon":
                 terminals.enter_python(block.text)

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/guides/high-availability.md as they are written, except for their ports."""
+"""Runs the commands for high availability in docs/guides/store.md as written, except for their ports."""
 
 import os
 import re
@@ -18,7 +18,7 @@ from tests.store.servers import free_port
 
 pytestmark = pytest.mark.long
 
-PAGE = REPOSITORY / "docs/guides/high-availability.md"
+PAGE = REPOSITORY / "docs/guides/store.md"
 SERVERS = {
     "store serve": r"at http://127",
     "up": r"is ready at https://127",
@@ -30,7 +30,9 @@ SERVERS = {
 
 def list_commands() -> list[tuple[str, list[str]]]:
     """Leaves out the ``sh`` blocks of the last section, which test_lost_machine.py runs."""
-    return [step for block in blocks(PAGE) if block.language == "console" for step in commands(block)]
+    section = [block for block in blocks(PAGE) if block.section == "High availability"]
+    assert section
+    return [step for block in section if block.language == "console" for step in commands(block)]
 
 
 @pytest.fixture

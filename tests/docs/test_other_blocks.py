@@ -42,13 +42,13 @@ TESTED_IN = {
             "programs: MENU_URL",
             "programs: POD_PORT_6379",
         ),
-        *("scenario-files: time,duration", "scenarios: adopt:", "scripted-pods: owner:"),
+        *("scenario-files: time,duration", "scenarios: adopt:", "simulated-nodes: owner:"),
         *("simulation-model: DeviceClass", "store: aesgcm", "commands: duration:"),
     ],
     "docs/test_watching.py": ["watching: function watch"],
     "integration/shared_store/test_lost_machine.py": [
-        "high-availability: --force",
-        "high-availability: pvc/",
+        "store: --force",
+        "store: pvc/",
     ],
     "integration/shared_store/test_move.py": ["store: etcdutl"],
     "shake/test_planted_bugs.py": ["shake: Finding 1"],
@@ -60,27 +60,27 @@ NOT_RUN = {
     "needs the reader's own project": [
         *("benchmarking: helm template", "programs: helm template", "programs: shop/api:"),
         *(
-            "comparing: git show",
-            "testing-webhooks: install.yaml",
+            "benchmarking: git show",
+            "writing-webhooks: install.yaml",
             "program-rules: ENTRYPOINT",
             "commands: kube crd",
             "commands: kube shake",
         ),
     ],
-    "needs the reader's own cluster": ["benchmarking: --context", "comparing: old.yaml"],
-    "needs a second machine": ["joining: --host", "joining: kubeadm"],
-    "needs a public registry": ["reach: traefik", "tracing: docker run"],
+    "needs the reader's own cluster": ["benchmarking: --context", "benchmarking: old.yaml"],
+    "needs a second machine": ["real-nodes: --host", "real-nodes: kubeadm"],
+    "needs a public registry": ["real-nodes: traefik", "tracing: docker run"],
     "needs a program that CI lacks": [
         *("compatibility: e2e.test", "custom-resources: datamodel-codegen", "install: actions/checkout"),
         *("kind: --kind-bin", "node-autoscaler: KWOK_PROVIDER_MODE", "virtual-time: boto3"),
     ],
     "installs the package under test": ["install: -m venv", "platforms: pip install"],
     "measures for a minute, and needs an idle machine": [
-        "benchmarking: expect:",
-        "comparing: --turns",
-        "failover: --sweep",
-        "failover: write pause",
-        "failover: faults:",
+        "benchmarking: churn: web",
+        "benchmarking: --turns",
+        "benchmarking: --sweep",
+        "benchmarking: write pause",
+        "benchmarking: faults:",
     ],
     "never ends; the README runs it with a timeout": ["commands: curl -N"],
     "is a diagram or a list": ["commands: what-if", "networking: vxlan", "store-design: LOCK"],
@@ -130,8 +130,8 @@ def test_no_block_has_a_fence_that_the_tests_overlook() -> None:
 
 
 def test_the_files_that_are_not_run_can_be_loaded() -> None:
-    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: expect:"))
-    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("failover: faults:"))
+    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: churn: web"))
+    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: faults:"))
     assert len(parse_rules(read_block("programs: shop/api:"))) == 3
     assert all({"uses", "run"} & step.keys() for step in yaml.decode(read_block("install: actions/checkout")))
 
@@ -155,7 +155,7 @@ def test_the_scenario_of_the_help_runs_with_the_trace_of_the_reference(tmp_path:
 
 @pytest.mark.long
 async def test_a_cluster_accepts_the_settings_and_the_parts_of_manifests() -> None:
-    script = yaml.decode(read_block("node-autoscaler: expander") + read_block("scripted-pods: owner:"))
+    script = yaml.decode(read_block("node-autoscaler: expander") + read_block("simulated-nodes: owner:"))
     encryption = read_block("store: aesgcm").replace(b"BASE64", base64.b64encode(bytes(32)))
     async with Cluster(simulation=script, encryption=encryption) as cluster:
         await cluster.add_node("node-0")

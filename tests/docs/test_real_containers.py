@@ -1,4 +1,4 @@
-"""Runs the commands of the pages about real containers, as they are written, on a host of their own."""
+"""Runs the commands of the guide about real containers, as they are written, on a host of their own."""
 
 import asyncio
 import io
@@ -45,10 +45,10 @@ def save(archive: Path) -> None:
             target.addfile(entry, io.BytesIO(content))
 
 
-@pytest.mark.parametrize("page", REAL)
-async def test_commands(page: str, home: Path) -> None:
+@pytest.mark.parametrize("section", REAL)
+async def test_commands(section: str, home: Path) -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
-        refuse("these pages are for root")
+        refuse("these commands are for root")
     from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 
     environment = {
@@ -93,12 +93,13 @@ async def test_commands(page: str, home: Path) -> None:
         target = "docker://localhost:5000/busybox:1.36"
         copy = ("skopeo", "copy", "--insecure-policy", "--dest-tls-verify=false")
         await host.run(*copy, f"docker-archive:{home}/busybox.tar", target)
-        if page != "images.md":
+        if section != "Pull and import images":
             await host.run("kube", "image", "import", str(home / "busybox.tar"), env=environment)
         functions = ""
-        for block in blocks(REPOSITORY / "docs/guides" / page):
-            if block.language != "console":
-                continue
+        page = blocks(REPOSITORY / "docs/guides/real-nodes.md")
+        shown = [block for block in page if block.language == "console" and block.section == section]
+        assert shown
+        for block in shown:
             for command, expected in commands(block):
                 if command.startswith("kube up "):
                     await start(command, "ready at")

@@ -7,7 +7,7 @@
     [exit 2]
 
 A line that starts with ``$`` is a command, in which ``*`` matches any text. The following lines are its
-output. docs/guides/scripted-pods.md describes all forms.
+output. docs/guides/simulated-nodes.md describes all forms.
 """
 
 import re

@@ -12,7 +12,7 @@ from tests.integration.shared_store.database import Database, build_database, wa
 
 pytestmark = pytest.mark.long
 
-GUIDE = Path(__file__).parents[3] / "docs/guides/high-availability.md"
+GUIDE = Path(__file__).parents[3] / "docs/guides/store.md"
 
 
 @pytest.fixture
