@@ -36,14 +36,9 @@ def web(name):
 @pytest.fixture
 async def cluster(tmp_path):
     """A cluster with its kubeconfig where ``kube up`` puts it."""
-    async with Cluster(listen=("127.0.0.1", 0)) as running:
+    async with Cluster(listen=("127.0.0.1", 0), test_bench=True) as running:
         write_kubeconfig(tmp_path / ".kube/kube-actors.yaml", running.kubeconfig())
         yield running
-
-
-async def compact(cluster):
-    """Drop the store's history, as the API server does after ten minutes."""
-    await cluster.store.compact(await cluster.store.current_revision())
 
 
 async def bash(script, home):
@@ -65,7 +60,6 @@ async def bash(script, home):
 async def test_the_commands_print_what_the_page_shows(cluster, tmp_path):
     if shutil.which("curl") is None:
         missing("curl", "not installed")
-    await compact(cluster)
     save_files(BLOCKS[0].document, tmp_path)
     steps = [step for block in BLOCKS if block.language == "console" for step in commands(block)]
     outputs = await bash("".join(f"{command}\nprintf -- '{END}'\n" for command, _ in steps), tmp_path)
