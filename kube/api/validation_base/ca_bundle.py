@@ -1,8 +1,7 @@
 """Validates CA bundles, with the same error messages as client-go (transport.TLSConfigFor)."""
 
-from cryptography import x509
-
-from kube.base.wire.pem import BLOCK
+from kube.base.wire.certificates import X509_ERRORS, load_certificate
+from kube.base.wire.pem import BLOCK, certificates_to_der
 
 
 def ca_bundle_error(bundle: bytes) -> str:
@@ -27,7 +26,7 @@ def ca_bundle_error(bundle: bytes) -> str:
 
 def _is_certificate(pem: bytes) -> bool:
     try:
-        x509.load_pem_x509_certificate(pem)
-    except ValueError:
+        load_certificate(certificates_to_der(pem)[0])
+    except X509_ERRORS:
         return False
     return True

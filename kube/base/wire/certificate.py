@@ -8,6 +8,9 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import NameOID
 
+from kube.base.wire.certificates import X509_ERRORS, load_certificate
+from kube.base.wire.pem import certificates_to_der
+
 
 class Certificate(NamedTuple):
     """The fields of an X.509 certificate. The validity times are in seconds since the epoch."""
@@ -25,7 +28,7 @@ class Certificate(NamedTuple):
 def read(der: bytes) -> Certificate:
     """Parses a DER-encoded certificate. Raises ValueError."""
     try:
-        found = x509.load_der_x509_certificate(der)
+        found = load_certificate(der)
         return Certificate(
             _get_name_attributes(found.subject, NameOID.COMMON_NAME),
             _get_name_attributes(found.subject, NameOID.ORGANIZATION_NAME),
@@ -42,11 +45,13 @@ def is_issued_by(der: bytes, ca_bundle: bytes) -> bool:
     """Returns whether the certificate is in the PEM ``ca_bundle``, or was signed by a CA in the bundle.
     Raises ValueError.
     """
+    authorities = certificates_to_der(ca_bundle)
+    if der in authorities:
+        return True
     found = x509.load_der_x509_certificate(der)
-    for ca in x509.load_pem_x509_certificates(ca_bundle):
-        with suppress(ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
-            if found != ca:
-                found.verify_directly_issued_by(ca)
+    for ca in authorities:
+        with suppress(*X509_ERRORS, TypeError, InvalidSignature):
+            found.verify_directly_issued_by(load_certificate(ca))
             return True
     return False
 

@@ -21,6 +21,10 @@ X509_ERRORS: Final = (
 """What ``cryptography`` raises for a malformed certificate or request."""
 
 _BLOCK: Final = re.compile(r"(.*)-----[ \t\r]*\n((?:[^:\n]*:.*\n)*+)([^-]*+)-----END \1-----[ \t\r]*(?:\n|$)")
+_ZERO_SERIAL_NUMBER: Final = re.compile(
+    rb"\A((?:\x30(?:[\x00-\x7f]|\x81.|\x82..)){2}(?:\xa0\x03\x02\x01.)?\x02\x01)\x00", re.DOTALL
+)
+"""Matches the headers of two DER sequences, an optional version, and the integer 0."""
 
 
 class PemBlock(NamedTuple):
@@ -39,10 +43,19 @@ def iter_pem_blocks(text: str) -> Iterator[PemBlock]:
                 yield PemBlock(found[1], bool(found[2]), der)
 
 
+def load_certificate(der: bytes) -> x509.Certificate:
+    """Loads a certificate for its fields. Raises one of ``X509_ERRORS``.
+
+    Go accepts the serial number 0, which some public CAs have, and cryptography is going to refuse it. It is read
+    as 1, so such a certificate's own signature no longer matches.
+    """
+    return x509.load_der_x509_certificate(_ZERO_SERIAL_NUMBER.sub(b"\\1\x01", der))
+
+
 def parse_certificate(der: bytes) -> x509.Certificate | None:
     """Returns None if the certificate or one of its extensions is malformed."""
     try:
-        certificate = x509.load_der_x509_certificate(der)
+        certificate = load_certificate(der)
         _ = certificate.extensions  # they are parsed lazily
     except X509_ERRORS:
         return None

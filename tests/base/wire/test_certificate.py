@@ -1,5 +1,6 @@
 """The names, the period of validity and the key of a certificate."""
 
+import ssl
 from datetime import UTC, datetime
 
 import pytest
@@ -10,7 +11,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.name import _ASN1Type
 from cryptography.x509.oid import NameOID
 
+from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.base.wire import certificate
+from kube.base.wire.certificates import parse_certificate
 
 KEY = ec.generate_private_key(ec.SECP256R1())
 BEGIN = datetime(1999, 12, 31, 23, 59, 58, tzinfo=UTC)
@@ -52,3 +55,16 @@ def test_a_damaged_certificate_is_an_error():
     for end in range(len(whole)):
         with pytest.raises(ValueError, match="malformed certificate"):
             certificate.read(whole[:end])
+
+
+@pytest.mark.filterwarnings("error")  # cryptography warns that it is going to refuse such a certificate
+def test_a_ca_may_have_the_serial_number_zero():
+    name = [x509.NameAttribute(NameOID.COMMON_NAME, "ca")]
+    issued, foreign = make(name), make([x509.NameAttribute(NameOID.COMMON_NAME, "other")])
+    ca = issued.replace(bytes.fromhex("a003020102020101"), bytes.fromhex("a003020102020100"))
+    bundle = ssl.DER_cert_to_PEM_cert(ca).encode()
+    assert ca != issued
+    assert ca_bundle_error(bundle) == ""
+    assert parse_certificate(ca) is not None
+    assert certificate.read(ca).common_names == ("ca",)
+    assert [certificate.is_issued_by(each, bundle) for each in (ca, issued, foreign)] == [True, True, False]
