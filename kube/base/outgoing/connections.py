@@ -5,7 +5,7 @@ import selectors
 import socket
 import ssl
 from base64 import b64encode
-from collections.abc import Awaitable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar, cast
@@ -49,6 +49,19 @@ async def _send_once(
         return await send(request)
     except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
         raise _WriteFailedError(error) from None
+
+
+async def _check_response(
+    raise_for_status: Callable[[aiohttp.ClientResponse], Awaitable[None]] | None,
+    response: aiohttp.ClientResponse,
+) -> None:
+    """Runs as the last step of a request. After it, aiohttp assumes that a WebSocket's connection is still open."""
+    if raise_for_status is not None:
+        await raise_for_status(response)
+    is_websocket = response.status == 101 and response.headers.get("Upgrade", "").lower() == "websocket"
+    if is_websocket and (response.connection is None or response.connection.transport is None):
+        response.close()
+        raise aiohttp.ServerDisconnectedError
 
 
 class _CheckingConnector(aiohttp.TCPConnector):
@@ -101,7 +114,10 @@ class ConnectionPool:
 
     def __init__(self, pool: Mapping[str, Any] | None = None, **options: Any) -> None:
         self._pool = {"limit": 0, "socket_factory": _socket_with_keepalive, **(pool or {})}
-        self._options = options
+        self._options = {
+            **options,
+            "raise_for_status": partial(_check_response, options.get("raise_for_status")),
+        }
         self._sessions: dict[tuple[str, str], aiohttp.ClientSession] = {}
         """One session per SOCKS proxy URL and partition. The URL "" handles direct connections and HTTP proxies."""
         self._socks_errors: tuple[type[Exception], ...] = ()
@@ -133,10 +149,7 @@ class ConnectionPool:
     ) -> aiohttp.ClientWebSocketResponse:
         """Opens a WebSocket. The arguments and errors are the same as for ``request``."""
         session, route = self._prepare_request(url, proxy, headers)
-        try:
-            opened = await self._translate_errors(session.ws_connect(url, **route, **options))
-        except AssertionError as error:  # aiohttp asserts that the connection is still open after the upgrade
-            raise aiohttp.ServerDisconnectedError from error
+        opened = await self._translate_errors(session.ws_connect(url, **route, **options))
         return cast("aiohttp.ClientWebSocketResponse", opened)
 
     async def aclose(self) -> None:
