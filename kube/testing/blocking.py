@@ -39,6 +39,13 @@ class LoopThread:
         self._pid: int | None = None
         self._lock = threading.RLock()
         """Keeps another thread from submitting a call to a loop that will never run it."""
+        self.open_contexts: dict[BlockingContext[Any], bool] = {}
+
+    def exit_open_contexts(self) -> None:
+        """A loop that ends would close the generators of nested contexts all at once, which fails."""
+        with ExitStack() as stack:
+            for context in tuple(self.open_contexts):
+                stack.callback(context.__exit__, None, None, None)
 
     @property
     def is_in_forked_child(self) -> bool:
@@ -150,10 +157,12 @@ class BlockingContext(BlockingProxy, Generic[T]):
 
     def __enter__(self) -> T:
         entered: T = self._call("__aenter__")
+        self._thread.open_contexts[self] = True
         return entered
 
     def __exit__(self, *error: object) -> None:
-        self._close("__aexit__", *error)
+        if self._thread.open_contexts.pop(self, False):
+            self._close("__aexit__", *error)
 
 
 class BlockingStream(BlockingProxy, Generic[T]):

@@ -3,6 +3,7 @@
 import inspect
 import socket
 import threading
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -84,3 +85,13 @@ def test_an_error_at_the_start_is_raised_in_the_calling_thread(tmp_path: Path) -
         raise AssertionError("entered")
     assert set(threading.enumerate()) <= set(before)
     assert not (tmp_path / "config").exists()
+
+
+def test_the_server_closes_port_forwards_that_are_open_when_it_stops(caplog):
+    with ExitStack() as outer:
+        with KubeServer() as server:
+            server.client.apply(POD)
+            server.client.wait_for("pod/web", "Ready")
+            for port in (80, 81):
+                outer.enter_context(server.client.port_forward("web", port))
+        assert not [record for record in caplog.records if record.name == "asyncio"]
