@@ -51,6 +51,8 @@ _DAY_FIRST_DATE_PATTERN: Final = re.compile(
     r"([0-9]{1,2})\.([0-9]{1,2})\.([0-9]{4}|[0-9]{2})(?:\.? ([0-9]{1,2}:.*))?"
 )
 """Matches dotted dates such as 31.01.2026, which are day-first in all locales."""
+_SLASHED_DATE_PATTERN: Final = re.compile(r"([0-9]{1,2})/([0-9]{1,2})/([0-9]{4}|[0-9]{2})( [0-9]{1,2}:.*)?")
+"""Matches dates such as 01/02/2026, in which the day or the month may come first."""
 _SPREADSHEET_DATE_PATTERN: Final = re.compile(r"([0-9]{5})(?:[.,]([0-9]+))?")
 _SERIAL_DAYS: Final = range(37145, 54789)
 """Spreadsheet serial dates (days since 1900) from September 2001 to 2049."""
@@ -90,6 +92,7 @@ def parse_cpu_usage_series(data: bytes, source: str) -> WorkloadTrace:
 def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
     tasks, dates = list[TracePodBatch](), 0
     rows = list(table)
+    _rewrite_slashed_dates(rows)
     unit = _guess_time_unit(table, rows)
     for line, cells in rows:
         row = _TraceCsvRowParser(table, line, cells, unit)
@@ -115,6 +118,21 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
         first = tasks[0].at
         tasks = [replace(task, at=task.at - first) for task in tasks]
     return WorkloadTrace(tuple(tasks), tuple(table.warnings))
+
+
+def _rewrite_slashed_dates(rows: list[tuple[int, dict[str, CsvCell]]]) -> None:
+    """Writes dates with slashes as dotted ones, unless the order of the day and the month is ambiguous."""
+    dates = [
+        (cells, name, date)
+        for _, cells in rows
+        for name in ("time", "end")
+        if name in cells and (date := _SLASHED_DATE_PATTERN.fullmatch(cells[name].text))
+    ]
+    days = {group for *_, date in dates for group in (1, 2) if int(date[group]) > 12}
+    if len(days) == 1 or all(int(date[1]) == int(date[2]) for *_, date in dates):
+        template = r"\1.\2.\3\4" if days == {1} else r"\2.\1.\3\4"
+        for cells, name, date in dates:
+            cells[name] = replace(cells[name], text=date.expand(template))
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:

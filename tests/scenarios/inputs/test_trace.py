@@ -60,6 +60,21 @@ from kube.scenarios.inputs.trace import read
             id="dates with dots",
         ),
         pytest.param(
+            "time,end\n12/01/2026 9:00,13/01/2026 9:00\n11/1/26,\n",
+            (TracePodBatch(at=0), TracePodBatch(at=33 * 3600, duration=86400)),
+            id="slashes with the day first",
+        ),
+        pytest.param(
+            "time\n2/1/2026\n1/31/2026\n",
+            (TracePodBatch(at=0), TracePodBatch(at=86400)),
+            id="slashes with the month first",
+        ),
+        pytest.param(
+            "time\n1/1/2026\n01/01/2026 0:01\n",
+            (TracePodBatch(at=0), TracePodBatch(at=60)),
+            id="the day equals the month",
+        ),
+        pytest.param(
             "time (days)\n45400\n45401.5\n",
             (TracePodBatch(at=0), TracePodBatch(at=36 * 3600)),
             id="days since 1900",
@@ -91,6 +106,10 @@ def test_tables_of_all_kinds(text: str, tasks: tuple[TracePodBatch, ...]) -> Non
         (
             "time,cpu\n01/02/2024 10:00,1\n",
             ":2: time: the day and the month of 01/02/2024 10:00 can't be told apart",
+        ),
+        (
+            "time\n13/01/2026\n01/14/2026\n",
+            ":2: time: the day and the month of 13/01/2026 can't be told apart",
         ),
         ("time,cpu\n0,1\nTotal,1\n5,1\n", ":3: time: 'Total' is not a time such as 90"),
         ("time,memory\n1,256m\n", ":2: memory: 256m are thousandths of a byte: write 256Mi or 256M"),
