@@ -93,7 +93,6 @@ from kube.apiserver.storage.factory import StorageFactory
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
-from kube.base.concurrency.offload import import_in_thread
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
@@ -637,7 +636,6 @@ class ApiServerInstance:
 
     async def _render_metrics(self) -> bytes:
         await self._store_check.check()  # updates the store size metric
-        await import_in_thread(*self.metrics.deferred)
         return self.metrics.render()
 
     def _add_health_checks(self) -> None:

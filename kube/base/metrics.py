@@ -223,8 +223,6 @@ class Metrics:
         self._readings: dict[str, tuple[str, str, Labels, Callable[[], Reading]]] = {}
         self._collectors: dict[str, Callable[[], None]] = {}
         self._forgetters: dict[str, Callable[[], None]] = {}
-        self.deferred: dict[str, Callable[[], None]] = {}
-        """By module, the callbacks that load a component so that it registers its metrics. ``render`` calls them."""
 
     def counter(self, name: str, help_: str, labels: Sequence[str] = ()) -> MetricFamily[Counter]:
         """Registers a counter. By upstream convention, `name` ends in `_total`."""
@@ -300,8 +298,6 @@ class Metrics:
 
         ``common`` are labels for every series. A series that has such a label itself keeps its own value.
         """
-        for load in tuple(self.deferred.values()):
-            load()
         self.settle()
         lines: list[str] = []
         for family in self._families.values():

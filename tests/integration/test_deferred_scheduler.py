@@ -21,7 +21,7 @@ def list_watches(cluster):
     return sorted(each.resource.plural for each in watches if each.user.username == "system:kube-scheduler")
 
 def list_series(text):
-    return sorted({line.split()[2] for line in text.decode().splitlines() if line.startswith("# TYPE scheduler_")})
+    return sorted(line for line in text.decode().splitlines() if "scheduler_" in line[:20])
 
 async def create_pods(cluster):
     for name, cpu in (("fits", "1m"), ("huge", "9999")):
@@ -57,9 +57,7 @@ async def scrape(cluster):
     return series
 
 async def render(cluster):
-    series = list_series(cluster.metrics.render())
-    seen.pop("has blocked the loop", None)  # a function that is not async can't wait for a thread
-    return series
+    return list_series(cluster.metrics.render())
 
 async def explain(cluster):
     from kube.api.types.core_v1 import Container, Pod, PodSpec

@@ -5,6 +5,7 @@ pods are scheduled again.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
 from socket import gethostname
 from typing import TYPE_CHECKING, Any, Final
 
@@ -17,7 +18,7 @@ from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import MailboxFullError
 from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingCycleRunner
 from kube.actors.scheduler.deferred import SCHEDULER_MAILBOX
-from kube.actors.scheduler.metrics import SchedulerMetrics
+from kube.actors.scheduler.metrics import CacheSize, SchedulerMetrics
 from kube.actors.scheduler.writes import SchedulerWriter
 from kube.api.resources import ResourceTable
 from kube.api.types.core_v1 import Node, Pod
@@ -43,6 +44,7 @@ from kube.scheduler.instructions import (
     Decision,
     SchedulingFailureReport,
 )
+from kube.scheduler.nominations import is_nomination_placeholder
 from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
@@ -170,7 +172,7 @@ class SchedulerActor(Actor[Message]):
             name: self._broadcaster.recorder(name, gethostname(), actions=EVENT_ACTIONS_BY_REASON)
             for name in self.core.cycles
         }
-        self._metrics = SchedulerMetrics(context.metrics, self.core)
+        self._metrics = SchedulerMetrics(context.metrics, self.core.queue, partial(_measure_cache, self.core))
         self._writes = SchedulerWriter(
             context,
             client,
@@ -411,3 +413,8 @@ class SchedulerActor(Actor[Message]):
                     self.context.log.warning("write failed", error=str(error))
 
         self.context.tasks.start(run(), name="write")
+
+
+def _measure_cache(core: Scheduler) -> CacheSize:
+    pods = [each for each in core.cache if not is_nomination_placeholder(each.pod)]
+    return CacheSize(sum(each.assumed for each in pods), core.cache.columns.count, len(pods))

@@ -1,14 +1,13 @@
-"""Postpones the import of the scheduler and NumPy until a pod, a request or a reader of metrics needs them."""
+"""Postpones the import of the scheduler and NumPy until a pod or a request needs them."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import Any, Final
 
 from kube.actors.informer import InformerFactory
 from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
+from kube.actors.scheduler.metrics import CacheSize, SchedulerMetrics
 from kube.api.resources import ResourceTable
 from kube.api.types.apps_v1 import ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Node, Pod, ReplicationController, Service
@@ -16,6 +15,7 @@ from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.base.concurrency.offload import import_in_thread
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
+from kube.scheduler.framework.metrics import register_preemption_attempts
 
 SCHEDULER_MODULE: Final = "kube.actors.scheduler.actor"
 SCHEDULER_MAILBOX: Final = MailboxSpec(capacity=8192)
@@ -54,10 +54,12 @@ class SchedulerActor(Actor[Any]):
         self._informers.informer(Pod).add_handler(
             context.path, lambda old, new: ((context.self_ref, ObjectChanged(self, Pod, old, new)),)
         )
-        context.metrics.deferred[SCHEDULER_MODULE] = self._load_for_metrics
+        # These report an idle scheduler, until the real one replaces them.
+        nodes = self._informers.lister(Node)
+        register_preemption_attempts(context.metrics)
+        SchedulerMetrics(context.metrics, None, lambda: CacheSize(0, len(nodes), 0))
 
     async def on_stop(self) -> None:
-        self.context.metrics.deferred.pop(SCHEDULER_MODULE, None)
         if self._scheduler is not None:
             await self._scheduler.on_stop()
 
@@ -81,18 +83,10 @@ class SchedulerActor(Actor[Any]):
                 await self.context.clock.sleep(_RETRY_SECONDS)
         self._load().receive_batch(messages)
 
-    def _load_for_metrics(self) -> None:
-        loop = None
-        with suppress(RuntimeError):  # another thread may render the metrics, but must not start tasks
-            loop = asyncio.get_running_loop()
-        if loop is self.context.tasks.loop:
-            self._load()
-
     def _load(self) -> Any:
         if self._scheduler is None:
             scheduler = self._create(self._informers)
             scheduler.context = self.context
             scheduler.on_start()
             self._scheduler = scheduler
-            self.context.metrics.deferred.pop(SCHEDULER_MODULE, None)
         return self._scheduler
