@@ -69,13 +69,13 @@ def packages(folder: str) -> list[str]:
     return [path.parent.relative_to(ROOT).as_posix() for path in sorted((ROOT / folder).rglob("__init__.py"))]
 
 
-def test_there_is_something_to_look_at() -> None:
+def test_the_tree_has_files_to_check() -> None:
     assert len(list(modules("kube/"))) > 400
     assert {"Makefile", ".ci/run", "README.md", "scripts/venv", "docs/guides/store.md"} <= texts().keys()
 
 
 @pytest.mark.parametrize("pattern", FORBIDDEN.values(), ids=FORBIDDEN)
-def test_nothing_is_left_in_the_tree_that_is(pattern: str) -> None:
+def test_no_file_contains_a_forbidden_pattern(pattern: str) -> None:
     assert [
         f"{name}:{number}: {line.strip()}"
         for name, text in texts().items()
@@ -96,7 +96,7 @@ def test_nothing_is_left_in_the_tree_that_is(pattern: str) -> None:
         ("a folder of one machine", "open('/root/x')"),
     ],
 )
-def test_the_patterns_find_what_they_are_for(pattern: str, line: str) -> None:
+def test_the_forbidden_patterns_match_their_examples(pattern: str, line: str) -> None:
     assert re.search(FORBIDDEN[pattern], line)
 
 

@@ -84,7 +84,7 @@ async def cluster():
         yield Cluster(system, store)
 
 
-async def test_the_objects_that_every_cluster_has(cluster):
+async def test_the_default_objects_exist_after_the_start(cluster):
     await cluster.start(listen=False)
     assert await cluster.names("namespaces") == ["default", "kube-node-lease", "kube-public", "kube-system"]
     classes = [

@@ -51,7 +51,7 @@ async def served(cluster: Cluster, tmp_path, clock=None):
         await transport.aclose()
 
 
-async def test_who_may_read_the_metrics(kube_cluster: Cluster, tmp_path) -> None:
+async def test_reading_metrics_requires_authorization(kube_cluster: Cluster, tmp_path) -> None:
     async with served(kube_cluster, tmp_path) as get:
         assert await get("healthz") == (200, "ok")
         for token, user in {"": "system:anonymous", "jane": "jane"}.items():

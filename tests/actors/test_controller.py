@@ -103,7 +103,7 @@ async def test_an_idle_controller_has_no_task(system):
     assert len(asyncio.all_tasks()) == before
 
 
-async def test_different_keys_are_worked_on_at_a_time_up_to_the_number_of_workers(system):
+async def test_different_keys_are_reconciled_concurrently_up_to_the_number_of_workers(system):
     reconciler = Gated()
     ref = controller(system, reconciler, workers=3)
     for key in "abcde":
@@ -132,7 +132,7 @@ async def test_further_workers_start_when_keys_come_one_after_the_other(system):
     assert reconciler.running == ["a", "b"]
 
 
-async def test_a_key_that_comes_while_it_is_worked_on_is_worked_on_again_afterwards(system):
+async def test_a_key_added_during_its_reconcile_is_reconciled_again_afterwards(system):
     reconciler = Gated()
     ref = controller(system, reconciler, workers=4)
     ref.tell("a")
@@ -212,7 +212,7 @@ async def test_a_failure_is_tried_again_under_the_rate_limit_with_its_cause(syst
         pytest.param(not_found("pods", "a"), [], id="its object is gone"),
     ],
 )
-async def test_a_failure_is_one_line(system, caplog, error, lines):
+async def test_a_failure_is_logged_as_one_line(system, caplog, error, lines):
     with caplog.at_level(logging.WARNING, logger="kube"):
         controller(system, Recorder(**{"x/a": [error]})).tell("x/a")
         await settle()
@@ -262,7 +262,7 @@ async def test_a_lasting_failure_is_repeated_no_more_often_than_the_back_off_gro
     assert 2 <= len(caplog.records) <= 10
 
 
-async def test_success_makes_the_next_failure_the_first(system, clock):
+async def test_a_success_resets_the_backoff(system, clock):
     reconciler = Recorder(a=[ValueError(), ValueError(), Result(), ValueError(), Result()])
     ref = controller(system, reconciler)
     ref.tell("a")
@@ -380,7 +380,7 @@ async def test_workers_that_never_wait_do_not_block_the_event_loop(system):
     assert most <= SLICE // DEFAULT_COST_MICROSECONDS
 
 
-async def test_it_reports_as_upstreams_queues_do(system):
+async def test_the_queue_exports_upstreams_workqueue_metrics(system):
     ref = controller(system, Recorder())
     for key in "abc":
         ref.tell(key)

@@ -54,7 +54,7 @@ REVIEWS = {
         pytest.param([], (), id="none"),
     ],
 )
-def test_enabled(selection, names):
+def test_the_controller_list_decides_which_controllers_are_enabled(selection, names):
     assert select_enabled_controllers(["a", "b", "c"], selection) == names
 
 
@@ -85,7 +85,7 @@ def answering(value):
 
 
 @pytest.mark.parametrize("count", [1, 3])
-async def test_gather_gives_refusals_in_their_places(count):
+async def test_gather_returns_api_errors_in_order_with_the_results(count):
     gone = not_found("pods", "p")
     assert await gather_api_calls([answering(gone)] * count) == [gone] * count
     assert await gather_api_calls([answering(1), answering(gone), answering(3)]) == [1, gone, 3]

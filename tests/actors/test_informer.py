@@ -116,7 +116,7 @@ def names(informer: Informer[Any]) -> list[str]:
     return [obj.metadata.name for obj in informer.lister.list()]
 
 
-async def test_it_lists_and_then_follows(world: World):
+async def test_an_informer_lists_and_then_watches(world: World):
     world.api.put(pod("a"))
     informer = world.factory.informer(Pod)
     assert not informer.has_synced
@@ -154,7 +154,7 @@ async def test_a_handler_gets_existing_objects_then_the_end_of_the_list_then_cha
     assert world.heard == ["default/a", "default/b", "synced", "default/a"]
 
 
-async def test_without_a_handler_only_the_end_of_the_list_is_told(world: World):
+async def test_without_a_handler_only_the_initial_sync_is_reported(world: World):
     world.api.put(pod("a"))
     informer = world.factory.informer(Pod)
     ref = world.recorder()
@@ -192,7 +192,7 @@ async def test_a_handler_of_the_same_name_replaces_and_starts_over(world: World)
     assert world.heard == [("first", "a"), ("second", "a"), ("second", "b")]
 
 
-async def test_after_a_time_out_it_watches_on_from_the_last_version(world: World):
+async def test_after_a_timeout_the_watch_resumes_from_the_last_resource_version(world: World):
     informer = world.factory.informer(Pod)
     await settle()
     world.api.put(pod("a"))
@@ -242,7 +242,7 @@ async def test_a_list_that_fails_is_tried_again_with_back_off(world: World):
     assert informer.has_synced
 
 
-async def test_a_scrape_shows_how_far_a_cache_is(world: World):
+async def test_metrics_show_the_progress_of_a_cache(world: World):
     world.api.put(pod("a"))
     informer = world.factory.informer(Pod)
     await informer.wait_synced()
@@ -292,7 +292,7 @@ async def test_a_receiver_without_room_slows_the_informer_and_loses_nothing(worl
     assert world.heard == [f"default/p{number}" for number in range(300)] + ["synced"]
 
 
-async def test_a_long_list_is_handed_out_over_several_turns(world: World):
+async def test_a_long_list_is_delivered_over_several_loop_iterations(world: World):
     for number in range(1000):
         world.api.put(pod(f"p{number}"))
     informer = world.factory.informer(Pod)

@@ -10,7 +10,7 @@ from kube.simulation.loop import run
 from tests.store.waiting import until
 
 
-async def test_a_question_that_was_given_up_leaves_no_answer_for_the_next(tmp_path, monkeypatch):
+async def test_a_cancelled_query_leaves_no_result_for_the_next_one(tmp_path, monkeypatch):
     """Its start is given up, too. The files of the user's folder have no part in it."""
     (tmp_path / "json.py").write_text("raise SystemExit")
     monkeypatch.chdir(tmp_path)
@@ -24,7 +24,7 @@ async def test_a_question_that_was_given_up_leaves_no_answer_for_the_next(tmp_pa
 
 
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["real time", "virtual time"])
-def test_an_endless_expression_is_given_up(runner, monkeypatch):
+def test_an_endless_expression_is_aborted(runner, monkeypatch):
     monkeypatch.setattr(jq_process, "TIMEOUT", 0.3)
 
     async def main():

@@ -116,7 +116,7 @@ asyncio.run(main())
 
 
 @pytest.mark.long
-def test_the_programs_other_code_is_heard_on_standard_error_too():
+def test_logs_of_the_programs_other_code_reach_stderr_too():
     done = subprocess.run([sys.executable, "-c", OTHER_CODE], capture_output=True, text=True, check=True)
     for what in ("a warning of an actor", "error of an actor", "error of an index", "error of a plugin"):
         assert what in done.stderr

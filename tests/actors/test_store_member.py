@@ -240,7 +240,7 @@ def has_only(store: LocalStore, content: bytes) -> bool:
 
 
 @pytest.mark.long
-async def test_a_large_snapshot_is_restored_in_portions_and_never_visible_in_part() -> None:
+async def test_a_large_snapshot_is_restored_in_chunks_and_never_partly_visible() -> None:
     """Each revision that a follower has missed has a hundred keys."""
     async for world in worlds(3, snapshot_entries=20, catch_up_entries=5):
         store = world.store

@@ -89,7 +89,7 @@ async def fill(store: LocalStore, prefix: bytes, count: int) -> None:
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-async def test_everything_is_there_after_a_restart(tmp_path: Path, replicas: int) -> None:
+async def test_all_data_survives_a_restart(tmp_path: Path, replicas: int) -> None:
     async with running(on_disk(tmp_path, replicas)) as world:
         store = world.store
         lease = await store.grant(600)
@@ -115,7 +115,7 @@ async def test_everything_is_there_after_a_restart(tmp_path: Path, replicas: int
         assert (await store.put(b"k", b"v")).revision == before[1] + 1
 
 
-async def test_snapshots_go_to_disk_while_clients_write_and_the_log_is_cut(tmp_path: Path) -> None:
+async def test_snapshots_are_written_while_clients_write_and_the_log_is_truncated(tmp_path: Path) -> None:
     async with running(on_disk(tmp_path), snapshot_entries=100, catch_up_entries=10) as world:
         for round_ in range(20):
             await fill(world.store, b"r%d" % (round_ % 3), 100)

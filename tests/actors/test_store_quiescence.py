@@ -139,7 +139,7 @@ def test_an_idle_store_frees_compacted_versions() -> None:
     simulated(3, scenario)
 
 
-def test_a_compaction_reaches_every_member_before_the_store_rests() -> None:
+def test_a_compaction_reaches_every_member_before_the_store_quiesces() -> None:
     async def scenario(_: ActorSystem, store: LocalStore) -> None:
         await store.compact((await store.put(b"k", b"v")).revision)
         await asyncio.wait_for(store.defragment(), CATCH_UP_SECONDS / 2)

@@ -33,7 +33,7 @@ async def store(system: ActorSystem) -> AsyncIterator[LocalStore]:
     await store.aclose()
 
 
-async def test_a_watch_has_the_event_before_the_writer_has_the_answer(store: LocalStore) -> None:
+async def test_a_watch_gets_the_event_before_the_writer_gets_the_response(store: LocalStore) -> None:
     batches: list[WatchBatch] = []
     await store.watch(b"k", sink=batches.append)
     await store.put(b"k", b"first")
@@ -114,7 +114,7 @@ async def test_a_write_during_a_crash_of_the_leader_is_answered_once(
     assert (found.value, found.version) == (b"v", 2), "applied, and once"
 
 
-async def test_writers_alone_and_together_leave_equal_replicas(
+async def test_single_and_concurrent_writers_leave_equal_replicas(
     store: LocalStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kube.store.replicas.CATCH_UP_SECONDS", 0.05)

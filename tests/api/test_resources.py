@@ -312,7 +312,7 @@ def test_beta_versions_are_served_when_asked_for() -> None:
 
 
 class TestDynamicRows:
-    def test_come_and_go(self) -> None:
+    def test_resources_can_be_added_and_removed(self) -> None:
         table = build_builtin_resource_table()
         before = table.revision
         table.add(custom("v1beta1"))
@@ -328,19 +328,19 @@ class TestDynamicRows:
         assert table.by_kind("example.com", "v1", "Widget") is None
         assert [found.version for found in table.resolve("wd")] == ["v1beta1"]
 
-    def test_replacing_a_row_forgets_its_old_kind(self) -> None:
+    def test_replacing_a_resource_forgets_its_old_kind(self) -> None:
         table = build_builtin_resource_table()
         table.add(custom())
         table.add(msgspec.structs.replace(custom(), kind="Gadget"))
         assert table.by_kind("example.com", "v1", "Widget") is None
         assert table.by_kind("example.com", "v1", "Gadget") is not None
 
-    def test_leave_other_tables_alone(self) -> None:
+    def test_changing_a_table_leaves_other_tables_alone(self) -> None:
         changed, other = build_builtin_resource_table(), build_builtin_resource_table()
         changed.add(custom())
         assert ("example.com", "v1", "widgets") not in other
 
-    def test_built_in_rows_stay(self) -> None:
+    def test_built_in_resources_stay_in_the_table(self) -> None:
         table = build_builtin_resource_table()
         with pytest.raises(ValueError, match="built in"):
             table.remove("", "v1", "pods")

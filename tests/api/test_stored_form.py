@@ -544,12 +544,12 @@ ROWS = {
 }
 
 
-def test_there_are_rows_enough():
+def test_the_table_of_cases_is_large_enough():
     assert len(ROWS) >= 80
 
 
 @pytest.mark.parametrize(("cls", "text", "expected", "problems"), ROWS.values(), ids=ROWS)
-def test_stored_form(cls, text, expected, problems):
+def test_objects_have_the_expected_stored_form(cls, text, expected, problems):
     decoded = decode_strict(cls, text.encode())
     assert decoded.problems == problems
     obj = apply_defaults(decode(cls, text.encode()))

@@ -57,7 +57,7 @@ def test_a_field_without_a_value_counts_as_left_out():
         ("parts: []\nparts: []\n", 'f:2: key "parts" already set in map'),
     ],
 )  # fmt: skip
-def test_mistakes_are_located(text, message):
+def test_errors_name_their_location(text, message):
     with pytest.raises(ConfigFileError) as caught:
         decode_file(text.encode(), "f", File)
     assert str(caught.value) == message

@@ -112,12 +112,12 @@ DEPLOYMENTS = GroupResource("apps", "deployments")
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_reasons_speak_upstreams_words(error, code, reason, message):
+def test_error_reasons_have_upstreams_messages(error, code, reason, message):
     assert (error.code, error.reason, error.message, str(error)) == (code, reason, message, message)
     assert errors.from_status(error.to_status()).to_status() == error.to_status()
 
 
-def test_not_found_is_this_status_on_the_wire():
+def test_not_found_serializes_to_the_expected_status():
     assert msgspec.json.decode(msgspec.json.encode(errors.not_found(DEPLOYMENTS, "x").to_status())) == {
         "kind": "Status",
         "apiVersion": "v1",
@@ -149,7 +149,7 @@ def test_invalid_has_one_cause_per_field():
     assert errors.invalid("Pod", "p", []).message == 'Pod "p" is invalid'
 
 
-def test_an_error_asks_for_a_delay_only_when_told():
+def test_an_error_has_a_retry_delay_only_if_one_is_given():
     assert errors.too_many_requests("x", 7).retry_after_seconds == 7
     assert errors.bad_request("x").retry_after_seconds == 0
 
@@ -177,7 +177,7 @@ _PREDICATES = {
 
 
 @pytest.mark.parametrize("predicate", _PREDICATES, ids=lambda predicate: predicate.__name__)
-def test_predicate_knows_its_own_reason_only(predicate):
+def test_each_predicate_matches_only_its_own_reason(predicate):
     matching = [made for made, error in _PREDICATES.items() if predicate(error)]
     assert matching == [predicate]
     assert not predicate(None)

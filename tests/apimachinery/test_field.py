@@ -80,7 +80,7 @@ def test_error_text_is_upstreams(error, reason, text):
 @pytest.mark.parametrize(
     ("messages", "text"), [(["a"], "a"), (["a", "a"], "a"), (["a", "b", "a"], "[a, b]"), ([], "")]
 )
-def test_aggregate_says_each_message_once(messages, text):
+def test_an_aggregate_lists_each_message_once(messages, text):
     assert field.aggregate_error_messages(messages) == text
 
 

@@ -24,7 +24,7 @@ from kube.apimachinery.fields import FieldRequirement, FieldSelectorError, Selec
         (r"a=x\,y\=z\\", [("a", True, "x,y=z\\")]),
     ],
 )
-def test_parse(text, terms):
+def test_field_selectors_are_parsed(text, terms):
     selector = parse_field_selector(text)
     assert selector.requirements == tuple(FieldRequirement(*term) for term in terms)
     assert parse_field_selector(str(selector)) == selector
@@ -41,7 +41,7 @@ def test_parse(text, terms):
         ("a=b," * 3_000, "invalid selector: may not be more than 10000 bytes"),
     ],
 )
-def test_malformed_text_is_refused_in_upstreams_words(text, message):
+def test_a_malformed_selector_is_rejected_with_upstreams_message(text, message):
     with pytest.raises(FieldSelectorError, match=f"^{re.escape(message)}$"):
         parse_field_selector(text)
 

@@ -66,14 +66,14 @@ INVALID = {
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_texts_are_accepted_and_refused(name: str) -> None:
+def test_formats_accept_valid_strings_and_reject_invalid_ones(name: str) -> None:
     accepts = FORMATS[name]
     assert [text for text in VALID[name] if not accepts(text)] == []
     assert [text for text in INVALID.get(name, []) if accepts(text)] == []
 
 
 @pytest.mark.parametrize("unit", ["a", "a.", "1", "0", "1:", "1h", "-", " ", "A b ", '"', "<"])
-def test_no_text_takes_long(unit: str) -> None:
+def test_no_string_makes_a_format_check_slow(unit: str) -> None:
     """One long text costs about as much as 32 short ones of the same total length, and not 32 times as much.
 
     ``re`` does not count its steps, so this compares two processor times. The machine's speed cancels out, and

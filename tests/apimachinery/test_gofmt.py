@@ -14,7 +14,7 @@ from kube.apimachinery.gofmt import format_value, quote
         ("\u200b\U000e0001", '"\\u200b\\U000e0001"'),
     ],
 )
-def test_quote_is_gos_q(text, quoted):
+def test_quote_matches_gos_q_verb(text, quoted):
     assert quote(text) == quoted
 
 
@@ -31,5 +31,5 @@ def test_quote_is_gos_q(text, quoted):
         ((), "[]"),
     ],
 )
-def test_plain_is_gos_v(value, text):
+def test_plain_matches_gos_v_verb(value, text):
     assert format_value(value) == text

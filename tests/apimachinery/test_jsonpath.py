@@ -50,7 +50,7 @@ def test_a_path_finds_values(path, found):
     "path",
     [".a[", ".a[b]", ".a[?(@.b]", ".a[?(@.b)", ".a[?(@.b=='c)]", ".a[?(@.b=~'c')]", ".a#[0]]", ".a 'b", "()"],
 )
-def test_what_is_no_path(path):
+def test_an_invalid_path_is_rejected(path):
     with pytest.raises(JSONPathError):
         parse_jsonpath(path)
 

@@ -72,7 +72,7 @@ def test_canonical_text(text, canonical):
         ),
     ],
 )
-def test_malformed_text_is_refused_in_upstreams_words(text, message):
+def test_a_malformed_selector_is_rejected_with_upstreams_message(text, message):
     with pytest.raises(SelectorError, match=f"^{re.escape(message)}"):
         parse_label_selector(text)
 
@@ -106,11 +106,11 @@ def test_malformed_text_is_refused_in_upstreams_words(text, message):
         ("a=b,c!=d,e in (f,g),!h", {"a": "b", "e": "g", "h": ""}, False),
     ],
 )
-def test_matches(text, held, matched):
+def test_selectors_match_the_expected_labels(text, held, matched):
     assert parse_label_selector(text).matches(held) is matched
 
 
-def test_nothing_and_everything():
+def test_the_nothing_and_everything_selectors_match_no_and_all_labels():
     assert EVERYTHING.matches({})
     assert EVERYTHING.empty
     assert not NOTHING.matches({"a": "b"})

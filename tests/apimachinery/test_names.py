@@ -111,7 +111,7 @@ VALUE = (
         (names.check_path_segment_name, "a/%", ("may not contain '/'", "may not contain '%'")),
     ],
 )
-def test_complains_in_upstreams_words(check, value, complaints):
+def test_invalid_names_get_upstreams_messages(check, value, complaints):
     assert check(value) == complaints
 
 

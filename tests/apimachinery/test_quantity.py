@@ -93,7 +93,7 @@ def test_is_canonical_from_construction(text, canonical):
         ("1" * 5000, "unable to parse numeric part of quantity"),
     ],
 )
-def test_refuses_in_upstreams_words(text, message):
+def test_an_invalid_quantity_is_rejected_with_upstreams_message(text, message):
     with pytest.raises(QuantityError) as error:
         Quantity(text)
     assert str(error.value).startswith(message)
@@ -167,7 +167,7 @@ def test_arithmetic_agrees_with_integers(a, b):
         ("1k", "1Ki", "2024"),
     ],
 )
-def test_a_sum_keeps_the_suffix_family_of_the_left(left, right, total):
+def test_a_sum_keeps_the_format_of_its_left_operand(left, right, total):
     assert q.add(Quantity(left), Quantity(right)) == total
 
 

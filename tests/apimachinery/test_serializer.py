@@ -198,13 +198,13 @@ def test_unknown_and_repeated_fields_are_named(body, problems):
     assert decode(Thing, body) == strict.object
 
 
-def test_of_repeated_fields_the_last_counts():
+def test_the_last_of_duplicate_fields_wins():
     thing = decode_strict(Thing, _REPEATED).object
     assert thing.spec.labels == {"a": "2"}
     assert thing.spec.ports[0].name == "y"
 
 
-def test_a_hundred_problems_are_named():
+def test_at_most_a_hundred_problems_are_reported():
     body = b'{"spec":{%s}}' % b",".join(b'"x%d":1' % index for index in range(150))
     assert len(decode_strict(Thing, body).problems) == 100
 
@@ -299,7 +299,7 @@ def test_strict_failure_lists_the_problems():
     ],
     ids=lambda value: value[:60],
 )
-def test_a_bad_value_is_refused_in_gos_words(body, message):
+def test_a_bad_value_is_rejected_with_gos_message(body, message):
     message = message.replace("test_serializer", Port.__module__.rpartition(".")[2].rpartition("_")[2])
     for read in (decode, decode_strict):
         with pytest.raises(DecodeError, match=f"^{re.escape(message)}$"):
@@ -314,7 +314,7 @@ def test_a_bad_value_is_refused_in_gos_words(body, message):
         (b'{"kind":"Pod","apiVersion":null,"kind":"Node"}', "", "Node"),
     ],
 )
-def test_a_body_says_what_it_is(body, api_version, kind):
+def test_the_kind_and_version_are_read_from_a_body(body, api_version, kind):
     assert serializer.peek_type_meta(body) == serializer.TypeMeta(api_version, kind)
 
 
@@ -329,7 +329,7 @@ def test_a_body_says_what_it_is(body, api_version, kind):
         (b"hello", "invalid character 'h' looking for beginning of value"),
     ],
 )
-def test_a_body_that_cannot_say_it(body, message):
+def test_a_body_without_a_readable_kind_is_rejected(body, message):
     with pytest.raises(
         DecodeError, match=f"^couldn't get version/kind; json parse error: {re.escape(message)}$"
     ):

@@ -60,7 +60,7 @@ _AS_MICRO = 'as "2006-01-02T15:04:05.000000Z07:00"'
         (Duration, "2562048h", 'time: invalid duration "2562048h"'),
     ],
 )
-def test_refuses_in_gos_words(kind, text, message):
+def test_an_invalid_time_is_rejected_with_gos_message(kind, text, message):
     with pytest.raises(TimeError, match=f"^{re.escape(message)}$"):
         kind(text)
 
@@ -77,7 +77,7 @@ def test_any_offset_names_the_same_moment(since, offset):
 
 
 @given(st.integers(0, 250_000_000_000_000_000))
-def test_seconds_go_there_and_back(micros):
+def test_seconds_round_trip(micros):
     seconds = micros / 1e6
     whole = t.time_from_unix_seconds(seconds)
     assert Time(whole) == whole
@@ -134,7 +134,7 @@ def test_duration_is_printed_as_go_does(text, canonical, seconds):
 
 
 @given(st.integers(-(2**63) + 1, 2**63 - 1))
-def test_duration_text_loses_nothing(nanoseconds):
+def test_a_duration_round_trips_through_its_string(nanoseconds):
     text = t.format_duration(nanoseconds)
     assert t.duration_nanoseconds(text) == nanoseconds
     assert Duration(text) == text

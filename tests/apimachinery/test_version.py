@@ -26,7 +26,7 @@ def test_group_version_has_one_slash():
 
 @pytest.mark.parametrize("kind", [GroupKind, GroupResource])
 @pytest.mark.parametrize("text", ["pods", "deployments.apps", "roles.rbac.authorization.k8s.io"])
-def test_text_goes_there_and_back(kind, text):
+def test_a_group_version_round_trips_through_its_string(kind, text):
     assert str(kind.parse(text)) == text
 
 

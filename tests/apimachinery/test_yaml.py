@@ -50,7 +50,7 @@ def test_floats_without_a_fraction_are_written_as_integers():
     assert yaml_to_json(b"[1.0, 1e3]") == b"[1,1000]"
 
 
-def test_repeated_keys_are_complained_of_and_the_last_counts():
+def test_duplicate_keys_are_reported_and_the_last_wins():
     text = b"a: 1\nb:\n  c: 1\n  c: 2\na: 3\n"
     repeated = []
     assert json.loads(yaml_to_json(text, repeated)) == {"a": 3, "b": {"c": 2}}
@@ -78,7 +78,7 @@ def test_repeated_keys_are_complained_of_and_the_last_counts():
     ],
     ids=lambda value: value[:30],
 )
-def test_refuses(text, message):
+def test_invalid_yaml_is_rejected(text, message):
     with pytest.raises(YamlError, match=f"^{re.escape(message)}$"):
         yaml_to_json(text.encode())
 
@@ -96,7 +96,7 @@ def test_bytes_that_are_no_text_are_refused():
         yaml_to_json(b"a: \xff")
 
 
-def test_anchors_cannot_blow_a_document_up():
+def test_expansion_of_anchors_is_limited():
     lines = ["a0: &a0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]" for n in range(1, 10)]
     with pytest.raises(YamlError, match=r"^yaml: document contains excessive aliasing$"):
@@ -144,7 +144,7 @@ def test_json_is_yaml(tree):
         pytest.param("a: b\nc: d: e", 2, "line 2: ", id="the scanner counts from 1"),
     ],
 )
-def test_answers_name_the_line_that_go_yaml_names(text, line, line_in_go):
+def test_errors_name_the_same_line_as_go_yaml(text, line, line_in_go):
     with pytest.raises(YamlError, match=f"^yaml: line {line}: ") as caught:
         yaml_to_json(text.encode())
     problem = str(caught.value).partition(f"line {line}: ")[2]

@@ -76,7 +76,7 @@ class Followed:
                 await asyncio.sleep(0.01)
 
 
-async def test_a_changed_authorization_counts_and_a_wrong_one_does_not(tasks, tmp_path):
+async def test_a_valid_authorization_change_is_reloaded_and_an_invalid_one_is_not(tasks, tmp_path):
     files = {
         "allow": AuthorizationOptions(modes=("AlwaysAllow",)),
         "both": AuthorizationOptions(modes=("AlwaysAllow", "AlwaysDeny")),

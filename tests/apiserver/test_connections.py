@@ -71,7 +71,7 @@ async def received(socket):
     return texts
 
 
-async def test_the_protocols(pod):
+async def test_exec_supports_each_websocket_protocol(pod):
     async with exec_(pod, "fail", "v5.channel.k8s.io", "v4.channel.k8s.io") as socket:
         assert socket.protocol == "v5.channel.k8s.io"
         status = json.loads((await received(socket))[3])
@@ -113,7 +113,7 @@ async def test_a_client_that_leaves_ends_the_command(pod, kube_cluster: Cluster)
     assert slept() - began < 3
 
 
-async def test_refusals(pod):
+async def test_exec_rejects_an_unauthorized_user_and_an_unknown_protocol(pod):
     for user, protocol, status in (("jane", "v5.channel.k8s.io", 403), ("root", "v9.channel.k8s.io", 403)):
         with pytest.raises(aiohttp.WSServerHandshakeError) as refused:
             async with exec_(pod, "hostname", protocol, user=user):
@@ -148,7 +148,7 @@ async def test_a_command_needs_the_right_to_create_too(pod, kube_cluster: Cluste
         assert (await received(socket))[1] == b"web-0\n"
 
 
-async def test_a_client_that_does_not_read_holds_up_only_itself(pod):
+async def test_a_client_that_does_not_read_blocks_only_itself(pod):
     piece = b"\x00" + bytes(1 << 20)
     async with exec_(pod, "tee", "v5.channel.k8s.io", stdin="1", stdout="1") as stalled:
 

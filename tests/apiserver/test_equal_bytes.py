@@ -26,7 +26,7 @@ async def stored(cluster: Cluster, key: bytes) -> bytes:
 @pytest.mark.parametrize(
     "name", ["configmaps", "secrets", "services", "pods", "limitranges", "resourcequotas"]
 )
-async def test_both_ways_store_the_same(name: str, tmp_path) -> None:
+async def test_in_process_and_https_writes_store_the_same_bytes(name: str, tmp_path) -> None:
     row: Row = CORE[name]
     async with Cluster(
         nodes=0, scheduler=False, controllers=("serviceaccount",), listen=("127.0.0.1", 0)

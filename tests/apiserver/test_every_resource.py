@@ -36,7 +36,7 @@ CASES = [
 ]
 
 
-def test_every_resource_has_a_row():
+def test_every_resource_has_a_test_case():
     assert sorted(gvr for gvr, resource in RESOURCES.items() if generic(resource)) == sorted(TABLE_OF_ROWS)
 
 
@@ -254,7 +254,7 @@ def test_updates_and_patches(kind: Kind) -> None:
 
 
 @every
-def test_status(kind: Kind) -> None:
+def test_every_resource_handles_its_status(kind: Kind) -> None:
     rest, resource, row, item = kind.rest, kind.resource, kind.row, kind.item
     made = kind.create()
     if resource.subresource("status") is None:
@@ -278,7 +278,7 @@ def test_status(kind: Kind) -> None:
 
 
 @every
-def test_watch(kind: Kind) -> None:
+def test_every_resource_can_be_watched(kind: Kind) -> None:
     rest, row, item = kind.rest, kind.row, kind.item
     start = rest.get(kind.url)["metadata"]["resourceVersion"]
     kind.create(a="1")
@@ -304,7 +304,7 @@ def test_watch(kind: Kind) -> None:
 
 
 @every
-def test_delete(kind: Kind) -> None:
+def test_every_resource_can_be_deleted(kind: Kind) -> None:
     rest, resource, row, item = kind.rest, kind.resource, kind.row, kind.item
     made = kind.create()
     rest.delete(item, dryRun="All")
@@ -328,7 +328,7 @@ def test_delete(kind: Kind) -> None:
 
 
 @every
-def test_deletecollection(kind: Kind) -> None:
+def test_every_resource_handles_deletecollection(kind: Kind) -> None:
     rest, resource, row = kind.rest, kind.resource, kind.row
     kind.create("", a="1")
     kept = kind.create(row.other, a="2")
@@ -342,7 +342,7 @@ def test_deletecollection(kind: Kind) -> None:
 
 
 @every
-def test_what_is_unknown_is_refused_or_warned_of(kind: Kind) -> None:
+def test_unknown_fields_are_rejected_or_warned_about(kind: Kind) -> None:
     rest = kind.rest
     odd = {**kind.tree(), "unheardOf": 1}
     told = rest.refused(400, "BadRequest", "POST", kind.url, odd, fieldValidation="Strict")

@@ -229,7 +229,7 @@ def define_things(rest: Rest) -> None:
 
 
 @pytest.mark.long
-async def test_values_come_back_as_they_were_written(tmp_path: Path):
+async def test_free_form_values_round_trip(tmp_path: Path):
     rng = random.Random(22)
     ways = [(place, way) for place in PLACES for way in ("compact", "indented", "protobuf", "applied")]
     objects = [Written(place, number, rng) for number, (place, _) in enumerate(ways)]

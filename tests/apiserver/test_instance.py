@@ -31,7 +31,7 @@ def make(store, clock, tasks, options=None):
     )
 
 
-async def test_one_that_retires_serves_its_own_process_only(store, clock, tasks):
+async def test_a_retiring_instance_serves_only_its_own_process(store, clock, tasks):
     instance = make(store, clock, tasks)
     await instance.start()
     try:

@@ -46,7 +46,7 @@ def config_map(name, **data):
     return ConfigMap(metadata=ObjectMeta(name=name, namespace="default"), data=data)
 
 
-async def test_what_comes_back_from_each_verb(server, request_):
+async def test_each_verb_returns_the_expected_result(server, request_):
     call = server.client.call
     made = await call(request_("create", body=config_map("a")))
     assert isinstance(made, ConfigMap)
@@ -58,7 +58,7 @@ async def test_what_comes_back_from_each_verb(server, request_):
     assert (await call(request_("deletecollection"))).items == ()
 
 
-async def test_everybody_holds_the_same_object(server, request_):
+async def test_all_readers_share_the_same_object(server, request_):
     receiver = Receiver()
     await server.client.watch(request_("watch"), receiver)
     made = await server.client.call(request_("create", body=config_map("a")))
@@ -92,7 +92,7 @@ def _named(obj, name):
     return ConfigMap(metadata=meta, data=obj.data)
 
 
-async def test_a_receiver_that_falls_behind_is_told_that_it_is_over(server, request_):
+async def test_a_receiver_that_falls_behind_is_notified_that_its_watch_ended(server, request_):
     receiver = Receiver(room=0)
     await server.client.watch(request_("watch"), receiver)
     await server.client.call(request_("create", body=config_map("a")))
@@ -110,7 +110,7 @@ async def test_aclose_ends_its_own_watches_and_no_others(server, request_):
     assert (len(theirs.events), theirs.ends) == (1, [])
 
 
-async def test_a_watch_that_begins_while_its_transport_is_closed_is_over_at_once(server, request_):
+async def test_a_watch_that_starts_while_its_transport_closes_ends_at_once(server, request_):
     user = UserInfo(username="other", groups=("system:masters",))
     transport, receiver = LocalTransport(server.verbs, user), Receiver()
     watching = asyncio.create_task(transport.watch(request_("watch"), receiver))
@@ -122,7 +122,7 @@ async def test_a_watch_that_begins_while_its_transport_is_closed_is_over_at_once
     assert receiver.events == []
 
 
-async def test_errors_are_the_servers(server, request_):
+async def test_errors_are_the_same_as_the_servers(server, request_):
     with pytest.raises(ApiError, match='configmaps "a" not found'):
         await server.client.call(request_("get", "a"))
     options = RequestOptions(resource_version="99999", resource_version_match="Exact")

@@ -79,7 +79,7 @@ def test_validity_and_serial_come_from_the_context(authority):
     assert other.serial_number != first.serial_number
 
 
-def test_an_authority_goes_on_from_its_files(authority):
+def test_a_ca_is_reloaded_from_its_files(authority):
     restored = CertificateAuthority(authority.pair, SeededRandom(9))
     issuer = x509.load_pem_x509_certificate(authority.certificate)
     x509.load_pem_x509_certificate(restored.issue_admin_cert(NOW).certificate).verify_directly_issued_by(
@@ -109,7 +109,7 @@ def test_a_key_pair_does_not_print_its_key(authority):
     assert "PRIVATE" not in repr(authority.pair)
 
 
-def test_a_server_takes_the_authority_of_every_kubeconfig_that_its_client_takes(authority):
+def test_a_server_accepts_the_ca_of_every_kubeconfig_that_its_client_accepts(authority):
     commented = "# Prüfstelle\n".encode("latin-1") + authority.certificate
     assert len(create_server_context(None, commented).get_ca_certs()) == 1
 

@@ -110,7 +110,7 @@ async def client(kube_cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
         yield session
 
 
-async def test_requests(client: aiohttp.ClientSession):
+async def test_requests_are_proxied(client: aiohttp.ClientSession):
     for name in ("pods/web:80", "pods/web", "pods/http:web:http", "services/web:8080", "services/web:front"):
         async with client.put(
             f"{name}/proxy/a/b%20c/?d=e%26f", data="body", headers={"X-Custom": "g"}
@@ -132,7 +132,7 @@ async def test_links_lead_through_the_proxy(client: aiohttp.ClientSession):
         assert text == f'<a href="{prefix}/a">a</a><a href="b">b</a><img src="http://x/c">/d'
 
 
-async def test_streams(client: aiohttp.ClientSession):
+async def test_streams_are_proxied(client: aiohttp.ClientSession):
     async with client.get("pods/web/proxy/drip") as answer:
         assert await answer.content.readline() == b"first\n"
     async with client.ws_connect("pods/web/proxy/talk") as socket:
@@ -161,7 +161,7 @@ async def test_a_service_needs_no_endpoints_beside_its_slices(
         assert (await answer.json())["url"] == "/here"
 
 
-async def test_refusals(client: aiohttp.ClientSession):
+async def test_invalid_proxy_requests_are_rejected(client: aiohttp.ClientSession):
     for name, status, message in (
         ("pods/ftp:web:80", 400, 'invalid pod request "ftp:web:80"'),
         ("services/web:81", 503, 'no service port 81 found for service "web"'),

@@ -187,7 +187,7 @@ async def told(client: Client, caplog: pytest.LogCaptureFixture) -> str:
     return "\n".join([*client.errors, *pages, *lines, audited])
 
 
-async def test_a_refused_secret_is_not_repeated(client: Client, caplog: pytest.LogCaptureFixture):
+async def test_a_rejected_secret_is_not_echoed(client: Client, caplog: pytest.LogCaptureFixture):
     for name, (method, path, body, media) in BAD_WRITES.items():
         status, text = await client.call(method, path, body, media)
         assert status >= 400, (name, text)
@@ -196,7 +196,7 @@ async def test_a_refused_secret_is_not_repeated(client: Client, caplog: pytest.L
     assert not [needle for needle in NEEDLES if needle in text]
 
 
-async def test_pods_do_not_tell_the_secrets_that_they_use(client: Client, caplog: pytest.LogCaptureFixture):
+async def test_pods_do_not_reveal_the_secrets_that_they_use(client: Client, caplog: pytest.LogCaptureFixture):
     def variable(key: str) -> dict[str, Any]:
         return {"name": "A", "valueFrom": {"secretKeyRef": {"name": "held", "key": key}}}
 
@@ -211,7 +211,7 @@ async def test_pods_do_not_tell_the_secrets_that_they_use(client: Client, caplog
 
 
 @pytest.mark.long
-async def test_tokens_are_not_repeated(client: Client, caplog: pytest.LogCaptureFixture):
+async def test_tokens_are_not_echoed(client: Client, caplog: pytest.LogCaptureFixture):
     account = "/api/v1/namespaces/default/serviceaccounts/default"
     token = (await client.make(f"{account}/token", {"spec": {}}))["status"]["token"]
     assert (await client.call("GET", PODS, token=token))[0] == 403

@@ -161,14 +161,14 @@ async def test_requests_with_and_without_chunks_share_a_connection(serve, author
     await asyncio.gather(writer.wait_closed(), return_exceptions=True)
 
 
-async def test_a_busy_port_is_one_clear_line(serve):
+async def test_a_busy_port_gives_a_one_line_error(serve):
     server = await serve()
     with pytest.raises(ListenError) as caught:
         await Server(echo, port=server.port, tls=None).start()
     assert str(caught.value) == f"cannot listen on 127.0.0.1:{server.port}: the port is in use"
 
 
-async def test_an_address_that_is_not_ours_is_one_clear_line():
+async def test_a_foreign_listen_address_gives_a_one_line_error():
     with pytest.raises(ListenError, match=r"^cannot listen on 192\.0\.2\.1:1: "):
         await Server(echo, host="192.0.2.1", port=1, tls=None).start()
 
@@ -258,7 +258,7 @@ async def test_a_chunk_without_length_is_400(serve):
     assert answer.startswith(b"HTTP/1.1 400")
 
 
-async def test_an_answer_does_not_wait_for_a_body_that_is_not_read(serve):
+async def test_a_response_does_not_wait_for_an_unread_body(serve):
     async def refusing(request):
         return HttpResponse(403, b"no")
 
@@ -305,7 +305,7 @@ async def test_a_connection_can_change_to_any_protocol(serve):
     writer.close()
 
 
-async def test_a_client_that_waits_for_it_is_asked_for_its_body(serve):
+async def test_expect_100_continue_is_honored(serve):
     server = await serve()
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(b"POST / HTTP/1.1\r\n" + CLOSE + b"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")
@@ -320,11 +320,11 @@ async def test_a_client_that_waits_for_it_is_asked_for_its_body(serve):
     ("header", "expected"),
     [("gzip", True), ("deflate, gzip;q=0.5", True), ("*", True), ("", False), ("identity", False), ("gzip;q=0", False), ("gzip; q=0.0", False), ("xgzip", False)],
 )  # fmt: skip
-def test_who_takes_gzip(header, expected):
+def test_accept_encoding_decides_whether_gzip_is_used(header, expected):
     assert accepts_gzip(header) is expected
 
 
-async def test_an_answer_in_pieces(serve):
+async def test_a_response_can_be_chunked(serve):
     async def pieces(request):
         return HttpResponse(200, iter([b"a" * 10, b"b" * 10, b"c"]))
 
@@ -343,7 +343,7 @@ async def test_an_answer_in_pieces(serve):
 
 @pytest.mark.parametrize("turns", range(4))
 @pytest.mark.parametrize("secure", [False, True], ids=["plain", "tls"])
-async def test_who_dials_while_it_stops_is_hung_up_on(serve, authority, secure, turns):
+async def test_a_client_that_connects_during_shutdown_is_disconnected(serve, authority, secure, turns):
     """The clients connect in different turns of the loop, and their handshakes are in different states."""
     server = await serve(
         tls=create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
@@ -478,7 +478,7 @@ async def test_a_stream_over_http_1_0_has_no_chunks_and_ends_with_the_connection
     assert body == b"onetwo"
 
 
-async def test_a_stalled_client_is_noticed_and_harms_nobody(serve):
+async def test_a_stalled_client_is_detected_and_does_not_affect_others(serve):
     ticker = Ticker()
 
     async def stream(request):

@@ -284,7 +284,7 @@ async def test_an_invalid_continue_token_is_reported_before_an_invalid_resource_
     assert "continue key is not valid" in refused["message"]
 
 
-async def test_a_duplicate_key_in_a_strict_apply_has_the_words_of_the_version():
+async def test_a_duplicate_key_in_a_strict_apply_has_the_message_of_the_version():
     async with serving(kubernetes_version="1.36") as server:
         body = "apiVersion: v1\nkind: ConfigMap\nkind: ConfigMap\n"
         path = f"{MAPS}/a?fieldManager=a&fieldValidation=Strict"

@@ -145,7 +145,7 @@ def test_pods_that_get_no_node(objects, size, why):
         ("most-pods,least-nodes", {"large": 1}),
     ],
 )
-def test_expanders(expander, chosen):
+def test_expanders_choose_the_node_group(expander, chosen):
     groups = (
         {"name": "exact", "capacity": {"cpu": 4}, "price": 1},
         {"name": "large", "capacity": {"cpu": 32}, "price": 5},
@@ -381,7 +381,7 @@ async def test_added_nodes_run_again_after_a_restart(tmp_path):
         ({}, {"scale-down-unneeded-time": "1m..2m"}, "a fixed duration"),
     ],
 )
-async def test_mistakes_are_named(group, autoscaler, message):
+async def test_configuration_errors_are_reported(group, autoscaler, message):
     with pytest.raises(ConfigurationError, match=message):
         cluster(group, autoscaler=autoscaler)
 

@@ -134,7 +134,7 @@ def spoken_with_the_handshake(port, context, *words, close):
 
 
 @pytest.mark.parametrize("close", [False, True], ids=["stays", "goes"])
-async def test_what_comes_with_the_end_of_the_handshake_is_not_lost(close):
+async def test_data_that_arrives_with_the_end_of_the_handshake_is_not_lost(close):
     async with Listening(tls=True) as listening:
         answer = await asyncio.to_thread(
             spoken_with_the_handshake, listening.port, listening.client_context, b"one", b"two", close=close
@@ -150,7 +150,7 @@ async def test_what_comes_with_the_end_of_the_handshake_is_not_lost(close):
 
 @both
 @pytest.mark.parametrize("turns", range(5))
-async def test_who_dials_while_it_closes_is_known_or_hung_up_on(tls, turns):
+async def test_a_client_that_connects_during_close_is_tracked_or_disconnected(tls, turns):
     """The clients connect in different turns of the loop. All are closed after the protocols that were
     created are closed.
     """
@@ -183,7 +183,7 @@ async def test_who_dials_while_it_closes_is_known_or_hung_up_on(tls, turns):
     assert (len(listening.made), problems) == (known, [])
 
 
-async def test_a_client_that_speaks_no_tls_is_hung_up_on():
+async def test_a_client_that_speaks_no_tls_is_disconnected():
     async with Listening(tls=True) as listening:
         reader, writer = await asyncio.open_connection("127.0.0.1", listening.port)
         writer.write(b"GET / HTTP/1.1\r\n\r\n")
@@ -224,7 +224,7 @@ async def test_refused_certificates_are_one_line_in_the_log(caplog):
     assert "it has none" in said
 
 
-async def test_a_client_has_so_long_for_its_handshake():
+async def test_the_handshake_has_a_timeout():
     async with Listening(tls=True, handshake_timeout=0.05) as listening:
         reader, writer = await asyncio.open_connection("127.0.0.1", listening.port)
         async with asyncio.timeout(5):
@@ -233,7 +233,7 @@ async def test_a_client_has_so_long_for_its_handshake():
         assert not listening.made
 
 
-async def test_a_client_that_goes_within_its_handshake_leaves_nothing():
+async def test_a_client_that_leaves_during_its_handshake_leaks_nothing():
     async with Listening(tls=True) as listening:
         for hello in (b"", b"\x16\x03\x01\x02\x00\x01"):
             _, writer = await asyncio.open_connection("127.0.0.1", listening.port)
@@ -247,7 +247,7 @@ async def test_a_client_that_goes_within_its_handshake_leaves_nothing():
 
 
 @both
-async def test_when_files_are_scarce_who_comes_is_hung_up_on(tls, few_files, caplog):
+async def test_new_clients_are_disconnected_when_descriptors_are_scarce(tls, few_files, caplog):
     """New connections are refused until others have ended. Existing ones are served, and files can be opened
     all the time.
     """
@@ -279,7 +279,7 @@ async def test_when_files_are_scarce_who_comes_is_hung_up_on(tls, few_files, cap
     assert len(lines) == 1
 
 
-async def test_a_port_that_is_taken():
+async def test_a_port_in_use_raises_an_error():
     async with Listening(tls=False) as listening:
         other = ConnectionAcceptor(asyncio.Protocol)
         with pytest.raises(OSError) as refused:  # its number says it

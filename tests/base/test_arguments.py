@@ -30,7 +30,7 @@ def taken(form: Any, value: Any) -> Any:
         ("Quoted", 3),
     ],
 )
-def test_a_value_that_serves_is_passed_on(form: Any, value: Any) -> None:
+def test_a_valid_value_is_passed_on(form: Any, value: Any) -> None:
     assert taken(form, value) is value
 
 
@@ -46,7 +46,7 @@ def test_a_value_that_serves_is_passed_on(form: Any, value: Any) -> None:
         (Callable[[], int] | Path, 3, "a: pass a function or a path, not int"),
     ],
 )
-def test_another_value_is_refused_with_what_to_pass(form: Any, value: Any, message: str) -> None:
+def test_an_invalid_value_is_rejected_with_what_to_pass(form: Any, value: Any, message: str) -> None:
     with pytest.raises(TypeError) as error:
         taken(form, value)
     assert str(error.value) == f"f: {message}"

@@ -46,6 +46,6 @@ def test_a_state_counts_its_attempts_until_it_is_reset():
     ],
     ids=["negative", "cap below initial", "shrinking", "negative jitter"],
 )
-def test_nonsense_is_refused(arguments):
+def test_invalid_backoff_settings_are_rejected(arguments):
     with pytest.raises(ValueError, match="back-off"):
         Backoff(**arguments)

@@ -8,7 +8,7 @@ import pytest
 from kube.base.cache import LruCache, clear_memoized_caches, memoize, memoize_recent_calls
 
 
-def test_the_entry_that_was_not_set_or_renewed_for_the_longest_time_goes():
+def test_the_least_recently_set_or_renewed_entry_is_evicted():
     known: LruCache[str, int] = LruCache(3)
     for key in "abcad":
         known[key] = 1
@@ -33,7 +33,7 @@ def test_large_keys_displace_others_before_the_number_of_entries_is_reached():
     assert len(known) == 2
 
 
-def test_what_is_computed_again():
+def test_memoize_recomputes_large_evicted_and_failed_calls():
     asked = []
 
     @memoize(2)

@@ -7,7 +7,7 @@ def drawn(chance):
     return chance.uid(), chance.suffix(), chance.suffix(10), chance.token(16), chance.random()
 
 
-def test_one_seed_gives_one_run():
+def test_the_same_seed_gives_the_same_sequence():
     assert drawn(SeededRandom(7)) == drawn(SeededRandom(7))
     assert drawn(SeededRandom(7)) != drawn(SeededRandom(8))
 
@@ -45,7 +45,7 @@ def test_tokens_are_no_part_of_the_public_sequence():
     assert chance.token() != other.token()
 
 
-def test_the_systems_chance_has_no_seed_to_repeat():
+def test_the_system_random_source_has_no_seed():
     assert drawn(SeededRandom.system()) != drawn(SeededRandom.system())
     first, second = SeededRandom.system(), SeededRandom.system()
     assert first.fork("a").token() != second.fork("a").token()

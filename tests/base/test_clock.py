@@ -66,7 +66,7 @@ async def test_advance_releases_the_sleepers_that_are_due_in_the_order_of_their_
     assert len(woken) == 3
 
 
-async def test_sleeping_for_nothing_gives_the_loop_a_turn_and_needs_no_advance():
+async def test_sleeping_zero_seconds_yields_to_the_loop_and_needs_no_advance():
     clock = FakeClock()
     turns = []
     asyncio.get_running_loop().call_soon(turns.append, 1)

@@ -34,7 +34,7 @@ def test_a_duration_means_the_same_everywhere(parse, text: str, expected: float)
 
 @PARSERS
 @pytest.mark.parametrize("text", ["", "h", "1h30", "1y", "1h-5m", "-1s"])
-def test_anything_else_is_refused(parse, text: str) -> None:
+def test_an_invalid_duration_is_rejected(parse, text: str) -> None:
     with pytest.raises(ValueError):
         parse(text)
 
@@ -52,7 +52,7 @@ def test_a_duration_can_be_written_in_many_ways(given: object) -> None:
     ["", "h", "1h30", "1M", "1y", "1h-5m", "1,5h", "nan", "inf", 10**400, True, None, 0, "-1s"],
     ids=lambda given: repr(given)[:9],
 )
-def test_anything_else_is_refused_with_examples(given: object) -> None:
+def test_an_invalid_duration_is_rejected_with_examples(given: object) -> None:
     with pytest.raises(ValueError, match="it must be a positive number of seconds or a string such as 500ms"):
         parse_positive_duration(given, "it")
 

@@ -71,7 +71,7 @@ def test_the_cause_is_bound_into_every_line(caplog):
     assert [record.fields.get("cause") for record in caplog.records] == ["PodBound[c2] < apply[c1]", None]
 
 
-def test_configured_for_people(stream):
+def test_logging_can_be_configured_for_human_readable_output(stream):
     configure(stream, level=logging.INFO)
     get_logger("kube.store").info("elected", term=3)
     get_logger("kube.store").debug("hidden")

@@ -49,7 +49,7 @@ def test_a_reading_may_say_when_it_was_measured():
 
 
 @given(st.lists(st.floats(0, 20, allow_nan=False), max_size=50))
-def test_a_histogram_is_prometheus_own(values):
+def test_a_histogram_matches_the_prometheus_client(values):
     metrics = Metrics()
     ours = metrics.histogram("h", "H", buckets=(0.5, 1, 2.5, 10)).get_or_create_series()
     registry = CollectorRegistry()

@@ -43,10 +43,10 @@ def test_every_unicode_encoding_and_line_end_gives_the_same_text(data):
     ],
     ids=["code page", "cut off", "mark misread", "escaped"],
 )
-def test_what_is_no_unicode_is_said_with_its_line(data, message):
+def test_invalid_unicode_is_reported_with_its_line(data, message):
     with pytest.raises(text.EncodingError, match=message):
         text.decode_and_normalize_text(data)
 
 
-def test_nothing_is_an_empty_text():
+def test_empty_input_gives_an_empty_string():
     assert text.decode_and_normalize_text(b"") == ""

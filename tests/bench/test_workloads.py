@@ -409,7 +409,7 @@ def test_two_clusters_alternate_and_share_one_report(options, before, after, mon
     assert f"Server before: {before}" in (RESULTS / "run-w.html").read_text(encoding="utf-8")
 
 
-def test_no_turn_starts_before_a_remote_cluster_is_confirmed(monkeypatch, capsys):
+def test_no_run_starts_before_a_remote_cluster_is_confirmed(monkeypatch, capsys):
     written(ONE_WORKLOAD)
     monkeypatch.setattr(sys, "stdin", io.StringIO("no\n"))
     monkeypatch.setattr(command, "measure", None)

@@ -13,12 +13,12 @@ from kube.cel.types import DYN
         ("y &&\nz", "1:1: undeclared reference to 'y' (in container '')\n | y &&\n | ^"),
     ],
 )
-def test_a_finding_shows_its_line_and_place(source, text):
+def test_an_error_shows_its_line_and_column(source, text):
     with pytest.raises(CompileError) as raised:
         Environment({"x": DYN}).compile(source)
     assert str(raised.value).startswith(f"ERROR: <input>:{text}")
 
 
-def test_at_most_a_hundred_findings_are_listed():
+def test_at_most_a_hundred_errors_are_listed():
     with pytest.raises(CompileError, match="20 more errors were truncated"):
         Environment({}).compile(" && ".join(["y"] * 120))

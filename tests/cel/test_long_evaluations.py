@@ -18,7 +18,7 @@ def work():
     ON_LOOP.reset(token)
 
 
-def test_what_an_evaluation_costs_counts_on_the_loop(work):
+def test_evaluation_cost_counts_against_the_loop_budget(work):
     value, cost = LONG.evaluate({"a": [1, 2]})
     assert value is True
     assert work.left == EventLoopWorkBudget().left - cost
@@ -32,7 +32,7 @@ def test_a_long_evaluation_stops(work, source):
         Environment({"a": DYN}).compile(source).evaluate({"a": list(range(300))})
 
 
-async def test_elsewhere_the_whole_budget_counts():
+async def test_off_the_loop_the_whole_budget_applies():
     value, cost = await offload(lambda: LONG.evaluate({"a": list(range(300))}))
     assert value is True
     assert cost > EventLoopWorkBudget().left

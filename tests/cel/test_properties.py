@@ -55,7 +55,7 @@ def test_quantifiers_agree_with_each_other(values):
 
 @pytest.mark.long
 @given(json, json)
-def test_equality_tells_apart_what_json_tells_apart(left, right):
+def test_equality_distinguishes_what_json_distinguishes(left, right):
     result, cost = EQUALITY.evaluate({"left": left, "right": right})
     assert result is (repr(sort(left)) == repr(sort(right)))
     assert cost >= 2
@@ -68,12 +68,12 @@ def sort(tree):
 
 
 @given(st.text("ax.1\"'()[]{}?:,+-!&|<= \\\n#in", max_size=30))
-def test_any_text_compiles_or_is_refused_with_its_place(source):
+def test_any_string_compiles_or_is_rejected_with_its_position(source):
     with contextlib.suppress(CompileError, EvaluationError):
         TREES.compile(source).evaluate({"left": None, "right": None})
 
 
 @given(st.floats())
-def test_doubles_survive_their_text(value):
+def test_doubles_round_trip_through_strings(value):
     result, _ = TEXTS.evaluate({"x": value})
     assert result == value or math.isnan(value)

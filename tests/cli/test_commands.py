@@ -41,7 +41,7 @@ def refusal(done: subprocess.CompletedProcess[str]) -> str:
     return done.stderr.strip().splitlines()[-1]
 
 
-def test_version(tmp_path: Path) -> None:
+def test_version_prints_the_version(tmp_path: Path) -> None:
     version = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]["version"]
     assert kube("version", home=tmp_path).stdout.startswith(f"kube-actors {version} (Kubernetes v1.37.0")
     facts = json.loads(kube("version", "--output", "json", home=tmp_path).stdout)
@@ -201,7 +201,7 @@ def test_kubeconfig_without_a_cluster_says_what_to_do(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_component_reports_an_api_server_that_does_not_answer(tmp_path: Path) -> None:
+def test_a_component_reports_an_unresponsive_api_server(tmp_path: Path) -> None:
     port = free_port()
     config = {
         "clusters": [{"name": "c", "cluster": {"server": f"https://127.0.0.1:{port}"}}],

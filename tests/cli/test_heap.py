@@ -28,7 +28,7 @@ print(before, resident())
 
 @pytest.mark.skipif(heap.find_malloc_trim() is None, reason="the C library has no malloc_trim")
 @needs.proc
-def test_free_memory_between_objects_is_given_back():
+def test_free_heap_memory_is_returned_to_the_system():
     printed = subprocess.run([sys.executable, "-c", FRAGMENTED], capture_output=True, text=True, check=True)
     before, after = map(int, re.findall(r"\d+", printed.stdout))
     assert before - after > 20_000

@@ -16,7 +16,7 @@ from kube.cli.runner import run, run_until_stopped
         (RestartIntensityError("/store-1", 5, 60, OSError("no")), "^/store-1 failed more than 5 times"),
     ],
 )
-async def test_actors_that_failed_for_good_are_reported_in_one_line(error: Exception, said: str) -> None:
+async def test_actors_that_failed_permanently_are_reported_in_one_line(error: Exception, said: str) -> None:
     async def running() -> None:
         raise error
 

@@ -441,7 +441,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory, receiver: str) -> Iterator
     assert not leaks(stopped + (machine.home / ".kube/kube-actors/default/log").read_text())
 
 
-def test_every_command_has_a_row() -> None:
+def test_every_command_has_a_test_case() -> None:
     assert ROWS.keys() == leaf_commands().keys()
 
 

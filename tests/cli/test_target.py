@@ -84,7 +84,9 @@ def test_every_command_with_a_kubeconfig_is_tested() -> None:
 
 
 @pytest.mark.parametrize("command", FINDERS)
-def test_the_order_of_the_rule(command: str, start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_target_cluster_is_chosen_in_order_of_precedence(
+    command: str, start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shop_file, shop = start("shop")
     assert shop in output(command)
     start("dev")

@@ -15,7 +15,7 @@ from tests.models import for_each_seed, respond_late
 
 
 @on_virtual_time
-async def test_it_waits_only_for_events_that_are_on_their_way_and_may_give_up(caplog):
+async def test_flushing_waits_only_for_events_in_flight_and_may_time_out(caplog):
     api, client = create_api()
     pod = api.put(build_running_pod("web", "n"))
     async with aclosing(EventBroadcaster(client, LoopClock(EPOCH), SeededRandom(1))) as broadcaster:

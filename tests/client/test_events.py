@@ -45,7 +45,7 @@ def event(
     return make_event(template, build_object_reference(pod(of)), message, name=name, now=now)
 
 
-def test_an_event_says_who_says_what_of_whom():
+def test_an_event_has_its_source_message_and_involved_object():
     template = build_event_template(SOURCE, "Warning", "Failed", "")
     made = make_event(
         template, build_object_reference(pod(), "spec.containers{web}"), "why", name="a.1f", now=1.5
@@ -65,7 +65,7 @@ def test_an_event_says_who_says_what_of_whom():
     assert (made.source, made.reporting_component, made.reporting_instance) == (SOURCE, "kubelet", "n1")
 
 
-def test_events_of_the_cluster_scoped_go_to_the_default_namespace():
+def test_events_of_cluster_scoped_objects_go_to_the_default_namespace():
     node = build_object_reference(Node(metadata=ObjectMeta(name="n")))
     template = build_event_template(SOURCE, "Normal", "R", "")
     assert make_event(template, node, "m", name="n.1", now=0).metadata.namespace == "default"
@@ -135,7 +135,7 @@ def test_after_ten_quiet_minutes_nothing_is_combined():
     assert correlator.correlate(event("m9"), 601).message == "m9"
 
 
-def test_a_source_may_say_25_things_of_an_object_and_then_one_every_five_minutes():
+def test_a_source_may_emit_25_events_per_object_and_then_one_every_five_minutes():
     correlator = EventCorrelator()
     accepted = [correlator.correlate(event(), 0) is not None for _ in range(30)]
     assert accepted == [True] * 25 + [False] * 5
@@ -211,7 +211,7 @@ async def test_what_is_recorded_is_written(world):
     assert world.broadcaster.written == 2
 
 
-async def test_what_waits_for_one_event_is_written_once(world):
+async def test_pending_updates_of_one_event_are_written_once(world):
     for _ in range(5):
         world.recorder.event(pod(), "Normal", "R", "m")
     await world.broadcaster.flush()
@@ -255,7 +255,7 @@ async def test_the_events_of_a_node_without_a_connection_hold_up_no_other(world)
     assert world.broadcaster.dropped == 0
 
 
-async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
+async def test_nodes_whose_requests_get_no_response_block_no_other(world):
     silent = MemoryApi()
     silent.hold()
     client = Client(silent.transport(), resources=silent.resources)
@@ -290,7 +290,7 @@ async def test_events_are_written_concurrently_up_to_a_limit(world):
     assert len(world.events()) == 2 * CONCURRENT_WRITES
 
 
-async def test_an_event_that_expired_meanwhile_is_made_anew(world):
+async def test_an_event_that_expired_meanwhile_is_recreated(world):
     world.recorder.event(pod(), "Normal", "R", "m")
     await world.broadcaster.flush()
     world.api.objects.clear()
@@ -313,7 +313,7 @@ async def settle():
         await asyncio.sleep(0)
 
 
-async def test_what_could_not_be_said_is_said_again_later(world):
+async def test_a_failed_event_write_is_retried_later(world):
     world.api.fail("create", ConnectionFailedError("refused", refused=True), times=3)
     world.recorder.event(pod(), "Normal", "R", "m")
     for seconds in (10, 10, 10):
@@ -325,7 +325,7 @@ async def test_what_could_not_be_said_is_said_again_later(world):
     assert world.verbs() == ["create"] * 4
 
 
-async def test_an_event_that_arrived_without_an_answer_is_counted(world):
+async def test_an_event_that_was_stored_without_a_response_is_counted(world):
     """The connection broke after the server had created the event."""
     world.api.fail("create", ConnectionFailedError("broken"))
     world.recorder.event(pod(), "Normal", "R", "m")
@@ -338,7 +338,7 @@ async def test_an_event_that_arrived_without_an_answer_is_counted(world):
     assert world.events() == [("m", 2)]
 
 
-async def test_after_twelve_tries_it_is_given_up(world):
+async def test_an_event_is_dropped_after_twelve_attempts(world):
     world.api.fail("create", ConnectionFailedError("refused", refused=True), times=20)
     world.recorder.event(pod(), "Normal", "R", "m")
     for _ in range(12):

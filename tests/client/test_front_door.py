@@ -77,7 +77,7 @@ async def client(request, cluster, tmp_path_factory):
         yield chosen
 
 
-async def test_a_definition_and_its_objects_come_in_one_call_in_any_order(client):
+async def test_a_crd_and_its_objects_are_applied_in_one_call_in_any_order(client):
     group = f"{client.namespace}.example.com"
     given = {
         "apiVersion": f"{group}/v1",
@@ -344,7 +344,7 @@ async def test_wrong_types_of_arguments_are_named(client):
             await call()
 
 
-async def test_numbers_and_texts_stand_for_each_other_where_they_always_did(client):
+async def test_numbers_and_strings_stay_interchangeable_where_they_were(client):
     page = await client.list("namespaces", limit="1", label_selector=None)
     assert len(page) == 1
     assert await client.list("namespaces", resource_version=int(page.resource_version))

@@ -116,7 +116,7 @@ async def eventually(condition) -> None:
     raise AssertionError("it never came to be")
 
 
-async def test_an_object_lives_and_dies(world):
+async def test_an_object_is_created_and_deleted(world):
     client = world.client
     made = await client.create(config("a", x="1"))
     assert await client.get(ConfigMap, "a") == made
@@ -146,7 +146,7 @@ async def test_wait_for(world):
     assert (await waiting).data == {"x": "2"}
 
 
-async def test_what_crosses_the_wall_is_a_copy(world):
+async def test_objects_are_copied_at_the_client_boundary(world):
     public = Client(CopyingTransport(world.transport), resources=world.resources)
     await public.create(config("a", x="1"))
     given = await public.get(ConfigMap, "a")
@@ -265,7 +265,7 @@ async def test_events_are_written_and_counted(world):
     await broadcaster.aclose()
 
 
-async def test_one_of_two_leads(world):
+async def test_one_of_two_candidates_leads(world):
     leading: list[str] = []
     tasks = []
     for name in "ab":

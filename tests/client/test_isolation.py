@@ -43,7 +43,7 @@ async def test_what_a_program_keeps_and_changes_does_not_change_what_is_stored(c
 
 
 @pytest.mark.parametrize("how", ["get", "list", "watch"])
-async def test_what_a_program_is_given_is_its_own(client, api, how):
+async def test_a_program_gets_its_own_copy_of_a_result(client, api, how):
     stored = api.put(pod(app="web"))
     if how == "get":
         given = await client.get(Pod, "a")
@@ -57,7 +57,7 @@ async def test_what_a_program_is_given_is_its_own(client, api, how):
     assert stored.metadata.labels == {"app": "web"}
 
 
-async def test_what_is_given_becomes_canonical(client, api):
+async def test_input_objects_are_canonicalized(client, api):
     containers = [Container(name="c", resources=ResourceRequirements(requests={"cpu": "0.5"}))]
     await client.create(Pod(metadata=ObjectMeta(name="a"), spec=PodSpec(containers=containers)))
     [stored] = api.objects.values()
@@ -65,7 +65,7 @@ async def test_what_is_given_becomes_canonical(client, api):
     assert stored.spec.containers[0].resources.requests == {"cpu": "500m"}
 
 
-async def test_what_is_not_of_its_type_is_a_bad_request(client):
+async def test_a_value_of_the_wrong_type_is_a_bad_request(client):
     with pytest.raises(ApiError, match=r"Pod: spec\.node_name: pass str, not int") as refused:
         await client.create(Pod(metadata=ObjectMeta(name="a"), spec=PodSpec(node_name=7)))
     assert refused.value.code == 400

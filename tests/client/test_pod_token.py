@@ -13,7 +13,7 @@ class Transport:
         return type(request.body)(status=TokenRequestStatus(token="t"))
 
 
-async def test_it_is_for_the_pods_account_and_bound_to_the_pod():
+async def test_the_token_is_for_the_pods_service_account_and_bound_to_the_pod():
     transport = Transport()
     pod = Pod(
         metadata=ObjectMeta(name="web", namespace="ns", uid="u"), spec=PodSpec(service_account_name="robot")

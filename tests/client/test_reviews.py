@@ -38,7 +38,7 @@ def server() -> Server:
     return Server()
 
 
-async def test_answers_count_for_a_while(server: Any) -> None:
+async def test_review_results_are_cached_for_a_while(server: Any) -> None:
     clock = FakeClock()
     reviews = DelegatingAuth(server, clock)
     allowed, refused = (NonResourceAttributes(path=path, verb="get") for path in ("/metrics", "/x"))

@@ -33,7 +33,7 @@ async def pods(server: HTTPServer, authority: bytes) -> int:
         return len((await client.list(Pod)).items)
 
 
-async def test_an_authority_without_key_usage_is_accepted(tmp_path):
+async def test_a_ca_without_key_usage_is_accepted(tmp_path):
     root = Issuer("root")
     async with HTTPServer(MemoryApi()).serve(root.server(tmp_path)) as server:
         assert await pods(server, root.pem) == 0

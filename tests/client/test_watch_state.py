@@ -42,7 +42,7 @@ END = event("BOOKMARK", "9", annotations={"k8s.io/initial-events-end": "true"})
         ({}, (403, 422), State.PLAIN_WATCH),
     ],
 )
-def test_a_refused_way_to_get_the_existing_objects_leads_to_the_next(options, codes, state):
+def test_a_rejected_way_to_get_the_initial_state_falls_back_to_the_next(options, codes, state):
     machine = after_errors(*codes, **options)
     sent = machine.build_watch_options()
     assert (machine.state, sent.allow_watch_bookmarks) == (state, True)

@@ -38,14 +38,14 @@ def test_done_without_get_is_an_error(queue):
         queue.done("a")
 
 
-def test_a_timer_that_rings_a_hair_too_soon_does_not_ring_in_vain(queue, clock):
+def test_a_timer_that_fires_slightly_early_still_releases_its_item(queue, clock):
     clock.advance(0.1)
     queue.add_after("a", 0.2)
     clock.advance(0.2 - 1e-9)
     assert drain(queue) == ["a"]
 
 
-def test_who_is_early_and_waits_for_the_rest_waits_for_the_clock(queue, clock):
+def test_an_item_requeued_for_a_tiny_delay_waits_for_the_clock(queue, clock):
     """Otherwise the item would return forever under a clock that stands still while there is work."""
     queue.add_after("a", 5)
     clock.advance(5 - 5e-7)
@@ -99,7 +99,7 @@ def test_an_items_delay_has_a_limit():
     assert delays[18:] == [1000] * 2982
 
 
-def test_all_items_let_a_burst_through_and_then_one_at_a_time():
+def test_the_rate_limiter_allows_a_burst_and_then_one_item_at_a_time():
     limiter = RateLimiter(0, 0, qps=10, burst=3)
     assert [limiter.when(n, 0) for n in range(5)] == pytest.approx([0, 0, 0, 0.1, 0.2])
     assert limiter.when("x", 0.1) == pytest.approx(0.2)
@@ -136,7 +136,7 @@ def test_the_longer_of_both_delays_counts():
 # Metrics
 
 
-def test_it_reports_what_upstreams_queues_report(clock):
+def test_the_queue_exports_upstreams_workqueue_metrics(clock):
     metrics = Metrics()
     queue = WorkQueue(clock.monotonic, name="deployment", metrics=metrics)
     queue.add("a")

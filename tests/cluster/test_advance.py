@@ -61,7 +61,7 @@ def uvloop() -> asyncio.AbstractEventLoop:
 
 
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop], ids=["asyncio", "uvloop"])
-def test_what_falls_due_happens_in_order_while_nodes_and_watches_live_on(
+def test_due_timers_fire_in_order_while_nodes_and_watches_stay_alive(
     new_loop: Callable[[], asyncio.AbstractEventLoop],
 ) -> None:
     async def scenario() -> None:
@@ -270,7 +270,7 @@ def test_on_virtual_time_a_jump_is_a_sleep() -> None:
     assert 60 <= virtual.run(scenario()).timestamp() < 62
 
 
-async def test_a_cluster_with_a_part_that_could_not_follow_says_why(tmp_path: Path) -> None:
+async def test_advance_explains_which_part_cannot_follow_a_jump(tmp_path: Path) -> None:
     reasons: dict[str, dict[str, Any]] = {
         "objects from the future": {"data_dir": tmp_path},
         "other processes can use its store": {"store": "etcd://127.0.0.1:1"},

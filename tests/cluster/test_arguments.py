@@ -52,7 +52,7 @@ def test_programs_are_given_as_in_their_file() -> None:
         ("80:30080 80:30080/udp", "simulated nodes have no ports to publish"),
     ],
 )
-def test_ports_that_cannot_be_published(publish: str, message: str) -> None:
+def test_ports_that_cannot_be_published_are_rejected(publish: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         Cluster(publish=publish.split())
 

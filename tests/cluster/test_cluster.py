@@ -167,7 +167,7 @@ def open_files() -> int:
 
 
 @pytest.mark.long
-async def test_many_in_sequence_leave_nothing() -> None:
+async def test_many_clusters_in_sequence_leak_nothing() -> None:
     """No task, thread, file or socket is left, and the number of objects does not grow."""
 
     async def one(listen: bool) -> None:
@@ -197,7 +197,7 @@ async def test_many_in_sequence_leave_nothing() -> None:
     assert len(gc.get_objects()) - objects < 1000
 
 
-async def test_it_does_not_change_its_host() -> None:
+async def test_a_cluster_does_not_change_its_host_process() -> None:
     before = (
         signal.getsignal(signal.SIGINT),
         signal.getsignal(signal.SIGTERM),

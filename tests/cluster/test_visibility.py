@@ -51,7 +51,7 @@ async def test_the_commands_find_it_and_kube_down_leaves_its_program_alone():
             assert (code, text in output) == (status, True), output
 
 
-async def test_it_needs_credentials_and_takes_them_away_when_it_stops(tmp_path):
+async def test_a_named_cluster_needs_credentials_and_removes_them_when_it_stops(tmp_path):
     config = tmp_path / ".kube/kube-actors-shop.yaml"
     async with Cluster(name="shop") as cluster:
         assert os.name == "nt" or config.stat().st_mode & 0o077 == 0

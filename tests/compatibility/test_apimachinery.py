@@ -364,7 +364,7 @@ class TestResourceQuota:
         assert (got["status"]["hard"]["memory"], got["spec"]["hard"]["memory"]) == ("750Mi", "500Mi")
 
 
-def test_a_patch_that_tests_what_is_not_so_is_refused(rest: Rest, core: str) -> None:
+def test_a_json_patch_with_a_failing_test_operation_is_rejected(rest: Rest, core: str) -> None:
     """JSON patch's test operation answers 422, as [sig-api-machinery] tests of status patches rely on."""
     rest.create(f"{core}/configmaps", config_map("a"))
     operations = [{"op": "test", "path": "/metadata/name", "value": "b"}]

@@ -43,7 +43,7 @@ def served(tmp_path_factory):
         rest.close()
 
 
-def test_events(served):
+def test_requests_produce_audit_events(served):
     rest, events = served
     rest.create(f"{SPACE}/configmaps", {"metadata": {"name": "a"}, "data": {"k": "v"}})
     (event,) = [event for event in events() if event["verb"] == "create"]

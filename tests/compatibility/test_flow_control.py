@@ -19,7 +19,7 @@ JANES_REQUESTS = {
 }
 
 
-def test_the_default_objects(rest: Rest) -> None:
+def test_the_default_flow_control_objects_exist(rest: Rest) -> None:
     rest.until(SCHEMAS, lambda found: len(found["items"]) == 11)
     assert len(rest.get(LEVELS)["items"]) == 8
     exempt = rest.until(f"{SCHEMAS}/exempt", lambda found: found["status"])

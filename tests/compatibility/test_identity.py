@@ -50,7 +50,7 @@ def test_a_token_is_its_accounts_identity(rest, core, namespace, as_token):
     client.refused(403, "Forbidden", "GET", f"{core}/secrets")
 
 
-def test_a_pods_token_ends_with_the_pod(rest, core, as_token):
+def test_a_pod_bound_token_is_invalid_after_the_pod_is_deleted(rest, core, as_token):
     rest.create(f"{core}/pods", POD)
     pod = rest.until(f"{core}/pods/web", lambda pod: pod["spec"].get("nodeName"))
     bound = {"apiVersion": "v1", "kind": "Pod", "name": "web", "uid": pod["metadata"]["uid"]}
@@ -76,7 +76,7 @@ def test_a_pods_token_ends_with_the_pod(rest, core, as_token):
     ],
     ids=["short", "kind", "missing", "uid"],
 )  # fmt: skip
-def test_impossible_tokens(rest, core, spec, status, message):
+def test_invalid_token_requests_are_rejected(rest, core, spec, status, message):
     reply = rest("POST", f"{core}/serviceaccounts/default/token", {"spec": spec})
     assert (reply.status, reply.json["message"]) == (status, message)
 

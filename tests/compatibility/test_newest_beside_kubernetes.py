@@ -264,7 +264,7 @@ def test_trust_bundles_have_the_same_errors(servers):
         assert compare(servers, "ClusterTrustBundle", patch) == 422
 
 
-def test_a_signers_answers_have_the_same_errors(servers):
+def test_a_signers_status_updates_have_the_same_errors(servers):
     kind, issued = "PodCertificateRequest", build_issued_status()
     for server in servers:
         server.create(kind, {"metadata": {"name": "open"}})

@@ -17,7 +17,7 @@ def refusal(rest, method, path, body=None, **more):
     return rest.refused(403, "Forbidden", method, path, body, headers=AS_NODE, **more)["message"]
 
 
-def test_its_own_node(rest):
+def test_a_node_may_write_only_its_own_node(rest):
     rest.merge(f"{NODE}/status", {"status": {"phase": "Running"}}, headers=AS_NODE)
     for change, message in {
         '{"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}': 'node "node-0" is not allowed to modify taints',
@@ -35,7 +35,7 @@ def test_its_own_node(rest):
 
 
 @pytest.mark.long
-def test_its_own_lease(rest):
+def test_a_node_may_write_only_its_own_lease(rest):
     leases = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
     rest.until(f"{leases}/node-0", bool, headers=AS_NODE)
     message = "can only access node lease with the same name as the requesting node"
@@ -43,7 +43,7 @@ def test_its_own_lease(rest):
     assert message in refusal(rest, "POST", leases, {"metadata": {"name": "node-7"}})
 
 
-def test_mirror_pods_only(rest, core):
+def test_a_node_may_create_only_mirror_pods(rest, core):
     uid = rest.get(NODE)["metadata"]["uid"]
     owner = {"apiVersion": "v1", "kind": "Node", "name": "node-0", "uid": uid, "controller": True}
     for body, message in (
@@ -74,7 +74,7 @@ def test_mirror_pods_of_a_node(rest, core):
 
 
 @pytest.mark.parametrize("node", ["node-0", "node-1"])
-def test_tokens_for_its_own_pods(rest, core, node):
+def test_a_node_gets_tokens_only_for_its_own_pods(rest, core, node):
     made = rest.create(f"{core}/pods", {**pod(node), "metadata": {"name": "web"}})
     rest.until(f"{core}/pods/web", lambda found: found["status"].get("phase") == "Running")
     path = f"{core}/serviceaccounts/default/token"

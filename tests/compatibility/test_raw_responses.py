@@ -93,7 +93,9 @@ FORMS = {
 
 
 @pytest.mark.parametrize(("accept", "status", "content_type"), FORMS.values(), ids=FORMS)
-def test_the_form_that_is_accepted(rest: Rest, accept: str, status: int, content_type: str) -> None:
+def test_the_accept_header_selects_the_format(
+    rest: Rest, accept: str, status: int, content_type: str
+) -> None:
     reply = rest("GET", ROOT_CA, accept=accept)
     assert (reply.status, reply.headers["Content-Type"]) == (status, content_type)
 
@@ -107,12 +109,12 @@ def test_the_form_that_is_accepted(rest: Rest, accept: str, status: int, content
         ({"pretty": "false"}, "curl/8", False),
     ],
 )
-def test_pretty(rest: Rest, query: dict[str, str], agent: str, indented: bool) -> None:
+def test_pretty_indents_the_response(rest: Rest, query: dict[str, str], agent: str, indented: bool) -> None:
     body = rest("GET", ROOT_CA, headers={"User-Agent": agent}, **query).body
     assert body.startswith(b'{\n  "kind": "ConfigMap",\n' if indented else b'{"kind":"ConfigMap",')
 
 
-def test_a_watch_of_tables_tells_the_columns_once(rest: Rest) -> None:
+def test_a_watch_of_tables_sends_the_columns_once(rest: Rest) -> None:
     tables = [obj for _, obj in islice(rest.watch("/api/v1/nodes", accept=TABLE), 2)]
     assert [table["rows"][0]["cells"][0] for table in tables] == ["node-0", "node-1"]
     assert [bool(table["columnDefinitions"]) for table in tables] == [True, False]
@@ -207,7 +209,7 @@ def test_patches_that_are_refused(
     rest.refused(status, reason, "PATCH", ROOT_CA, body, content_type=content_type)
 
 
-def test_large_answers_are_compressed_for_who_asks(rest: Rest) -> None:
+def test_large_responses_are_compressed_on_request(rest: Rest) -> None:
     plain, packed = (
         rest("GET", "/openapi/v2", headers={"Accept-Encoding": coding}) for coding in ("identity", "gzip")
     )
@@ -238,7 +240,7 @@ class TestSubjectReviews:
         body["spec"]["user"] = user
         return rest.create(f"/apis/authorization.k8s.io/v1/{path}", body)["status"]["allowed"]
 
-    def test_who_may_what(self, rest: Rest) -> None:
+    def test_authorization_matches_kubernetes(self, rest: Rest) -> None:
         role = {
             "metadata": {"name": "reader"},
             "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["list"]}],

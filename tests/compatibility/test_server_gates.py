@@ -366,7 +366,7 @@ def our_server(folder: Path, version: str, gates: dict[str, bool], nodes: int = 
 @pytest.mark.long
 @pytest.mark.parametrize("is_on", [False, True])
 @pytest.mark.parametrize("gate", IN_1_33 | LATER)
-def test_a_gate_decides(tmp_path: Path, gate: str, is_on: bool) -> None:
+def test_a_feature_gate_decides_the_response(tmp_path: Path, gate: str, is_on: bool) -> None:
     probe, *expected = (IN_1_33 | LATER)[gate]
     needed = {"AuthorizeNodeWithSelectors": False} if gate == "AuthorizeWithSelectors" else {}
     with our_server(tmp_path, "1.33" if gate in IN_1_33 else "1.37", {gate: is_on} | needed) as server:

@@ -11,7 +11,7 @@ from kube.controllers.initializers import INITIALIZERS
 
 
 @pytest.mark.parametrize("name", ACTIVATION)
-def test_they_wait_for_resources_that_exist(name):
+def test_lazy_controllers_wait_for_resources_that_exist(name):
     assert name in (*INITIALIZERS, "service")  # a cluster without load balancers adds that one
     table = build_builtin_resource_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
     assert all(table.get(*resource) for resource in ACTIVATION[name])

@@ -33,7 +33,7 @@ def test_the_signature_is_upstreams():
     )
 
 
-async def test_only_valid_tokens_sign_and_expired_ones_go(cluster):
+async def test_only_valid_tokens_sign_and_expired_ones_are_deleted(cluster):
     cluster.run("bootstrapsigner", "tokencleaner")
     await cluster.client.create(token("aaaaaa"))
     await cluster.client.create(token("bbbbbb", **{"usage-bootstrap-signing": "false"}))

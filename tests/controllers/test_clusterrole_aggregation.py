@@ -33,7 +33,7 @@ def test_rules_come_by_selector_and_name_and_only_once():
     assert resources(aggregate_rules(view, [view, *others])) == ["jobs", "nodes", "pods"]
 
 
-async def test_a_role_follows_what_it_gathers(cluster):
+async def test_an_aggregated_role_follows_its_sources(cluster):
     await start(cluster, clusterrole_aggregation=ClusterRoleAggregationController)
     await cluster.client.create(role("viewer", "stale", a=VIEW))
     find = held(cluster, ClusterRole, "viewer", None)

@@ -85,7 +85,7 @@ def shown(subsets):
         pytest.param(service(ip_families=("IPv6",)), [pod("a")], [], id="another family"),
     ],
 )
-def test_subsets(web, pods, expected):
+def test_addresses_are_grouped_into_subsets(web, pods, expected):
     assert shown(build_subsets(web, pods)) == expected
     assert build_subsets(web, reversed(pods)) == build_subsets(web, pods)
 
@@ -114,7 +114,7 @@ def test_truncation_prefers_what_is_ready(sizes, most):
     assert kept_ready == min(ready, most)
 
 
-def test_over_capacity_is_said_and_taken_back():
+def test_the_over_capacity_annotation_is_set_and_removed():
     pods = [pod(f"p{n}", f"10.0.{n // 250}.{n % 250}") for n in range(MAX_CAPACITY + 1)]
     held = build_desired_endpoints(service(), pods, None, "2026-01-01T00:00:00Z")
     assert held.metadata.annotations == {OVER_CAPACITY: "truncated", TRIGGER_TIME: "2026-01-01T00:00:00Z"}
@@ -123,7 +123,7 @@ def test_over_capacity_is_said_and_taken_back():
     assert fewer.metadata.annotations == {}
 
 
-def test_labels():
+def test_endpoints_get_the_labels_of_their_service():
     assert build_desired_endpoints(service(cluster_ip="None"), [], None, "").metadata.labels == {
         "tier": "front",
         MANAGED_BY: CONTROLLER,
@@ -165,7 +165,7 @@ async def test_endpoints_follow_the_service_and_its_pods(cluster):
     assert len(writes.of("endpoints")) < 10
 
 
-async def test_what_a_service_has_left_behind_goes(cluster):
+async def test_leftover_endpoints_of_a_service_are_deleted(cluster):
     """The controller deletes only its own Endpoints, because users may have some without a Service."""
     labels = {MANAGED_BY: CONTROLLER}
     await cluster.client.create(

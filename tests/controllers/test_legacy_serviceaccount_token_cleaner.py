@@ -56,11 +56,11 @@ def secret(created=OLD, uid="1", **labels):
         (secret(invalid="no day"), ACCOUNT, (), "mark"),
     ],
 )
-def test_steps(token, account, pods, step):
+def test_the_cleaner_chooses_the_next_step_for_a_token(token, account, pods, step):
     assert choose_cleanup_action(token, account, pods, OLDEST) == step
 
 
-async def test_an_unused_token_goes_after_two_years(cluster):
+async def test_an_unused_token_is_deleted_after_two_years(cluster):
     client = cluster.client
     account = await client.create(
         ServiceAccount(metadata=meta("robot"), secrets=(ObjectReference(name="t"),))

@@ -83,7 +83,7 @@ def test_retries_slow_down_to_half_of_the_estimate():
     assert [compute_retry_delay(30, attempt) for attempt in (0, 1, 6, 100)] == [0.25, 0.5, 16.0, 16.0]
 
 
-def test_conditions_say_what_holds_the_namespace():
+def test_conditions_report_what_blocks_the_deletion():
     clean = update_deletion_conditions((), NO_REMAINING_CONTENT, 1000.0)
     assert [(c.type, c.status, c.reason, c.message) for c in clean] == [
         (kind, "False", reason, message) for kind, (reason, message) in OK_CONDITIONS.items()
@@ -118,7 +118,7 @@ def test_foreign_conditions_stay():
     assert update_deletion_conditions((other,), NO_REMAINING_CONTENT, 1.0)[0] is other
 
 
-async def test_a_deleted_namespace_is_emptied_and_goes(cluster):
+async def test_a_deleted_namespace_is_emptied_and_removed(cluster):
     await start(cluster, namespace=NamespaceController)
     await namespace(cluster, "doomed")
     client = cluster.client
@@ -131,7 +131,7 @@ async def test_a_deleted_namespace_is_emptied_and_goes(cluster):
     assert await held(cluster, ConfigMap, "one", "doomed")() is None
 
 
-async def test_pods_go_first(cluster):
+async def test_pods_are_deleted_first(cluster):
     await start(cluster, namespace=NamespaceController)
     await namespace(cluster, "doomed")
     client = cluster.client
@@ -210,7 +210,7 @@ async def test_pods_that_cannot_be_deleted_do_not_keep_the_rest(cluster):
     ).message == "Failed to delete all resource types, 1 remaining: no answer"
 
 
-async def test_an_extension_server_that_does_not_answer_may_have_content(cluster):
+async def test_an_unresponsive_extension_server_may_have_content(cluster):
     await start(cluster, namespace=NamespaceController)
     await namespace(cluster, "doomed")
     client = cluster.client

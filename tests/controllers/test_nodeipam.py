@@ -14,7 +14,7 @@ from kube.controllers.nodeipam import CidrSet, NodeIpamController, default_clust
 
 
 @pytest.mark.parametrize("cidr", ["10.244.0.0/16", "fd00:10:244::/56"])
-def test_ranges_are_handed_out_in_turn(cidr):
+def test_pod_cidrs_are_allocated_in_turn(cidr):
     ranges = CidrSet(cidr, 24 if "." in cidr else 64)
     first = ranges.allocate()
     second = ranges.allocate()
@@ -49,7 +49,7 @@ def test_the_default_range_has_room_for_the_nodes(nodes):
     assert whole.prefixlen == (9 if nodes > 256 else 16)
 
 
-def test_what_is_outside_is_none_of_ours():
+def test_a_cidr_outside_the_cluster_cidr_is_ignored():
     ranges = CidrSet("10.244.0.0/16", 24)
     ranges.occupy("192.168.0.0/24")
     ranges.occupy("fd00::/64")
@@ -132,7 +132,7 @@ class Replacing:
             raise
 
 
-async def test_a_node_that_is_another_one_by_now_gets_its_range_without_a_fuss(cluster, caplog):
+async def test_a_node_that_was_recreated_meanwhile_gets_its_pod_cidr_without_an_error(cluster, caplog):
     clients = []
 
     class Meanwhile(NodeIpamController):

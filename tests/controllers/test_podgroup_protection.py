@@ -76,7 +76,7 @@ async def test_a_gang_starts_together_and_keeps_its_group():
         await client.wait_for_deletion(PodGroup, "gang")
 
 
-async def test_an_important_gang_takes_the_place_of_a_whole_gang():
+async def test_a_higher_priority_gang_preempts_a_whole_gang():
     async with Cluster(nodes=2, runtime_config={"scheduling.k8s.io/v1beta1": True}) as cluster:
         client = cluster.client
         whole = float(parse_quantity((await client.get(Node, "node-0")).status.allocatable["cpu"])) / NANO

@@ -70,7 +70,7 @@ def running(pod):
     return pod.status.phase == "Running"
 
 
-async def test_a_device_goes_from_pod_to_pod():
+async def test_a_device_is_passed_from_pod_to_pod():
     async with Cluster(nodes=3) as cluster:
         client = cluster.client
         template = ResourceClaimTemplateSpec(spec=WANTED)
@@ -145,7 +145,7 @@ async def test_a_device_serves_an_extended_resource():
         await client.wait_for_deletion(ResourceClaim, claim.metadata.name)
 
 
-async def test_a_pod_says_why_its_claim_is_not_made():
+async def test_a_pod_reports_why_its_claim_is_not_created():
     async with Cluster(nodes=0) as cluster:
         client = cluster.client
         metadata = ObjectMeta(name="gpu", namespace="default")

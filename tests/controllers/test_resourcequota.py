@@ -92,7 +92,7 @@ async def test_usage_follows_the_objects():
         assert "count/widgets.example.com" not in held.status.used
 
 
-async def test_all_is_counted_again_when_a_quota_is_at_rest(cluster, monkeypatch):
+async def test_usage_is_recalculated_when_a_quota_is_idle(cluster, monkeypatch):
     monkeypatch.setattr("kube.controllers.resourcequota.RECOUNT_DELAY", 0.01)
     cluster.run("resourcequota")
     await cluster.client.create(quota(configmaps=5))

@@ -33,7 +33,7 @@ async def test_a_default_service_account_is_made_and_made_again(cluster):
     await cluster.until(held(cluster, ServiceAccount, "default", "later"))
 
 
-async def test_the_root_certificates_are_published_and_kept_in_line(cluster):
+async def test_the_root_ca_config_map_is_published_and_kept_up_to_date(cluster):
     await start(cluster, root_ca_cert_publisher=partial(RootCACertificatePublisher, root_ca="PEM"))
     find = held(cluster, ConfigMap, CONFIG_MAP)
     published = await cluster.until(find)
@@ -50,7 +50,7 @@ async def test_the_root_certificates_are_published_and_kept_in_line(cluster):
     await cluster.until(find)
 
 
-async def test_root_certificates_that_someone_else_wrote_first_are_mended(cluster):
+async def test_a_root_ca_config_map_that_another_writer_created_first_is_repaired(cluster):
     """The controller creates the config map before its cache shows the other one."""
     publish = partial(RootCACertificatePublisher, root_ca="PEM")
     await start(cluster, lag={"configmaps": 0.05}, root_ca_cert_publisher=publish)
@@ -73,7 +73,7 @@ async def test_root_certificates_that_someone_else_wrote_first_are_mended(cluste
         pytest.param({ANNOTATION: "mine"}, {"ca.crt": "PEM", "more": ""}, False, id="more than asked for"),
     ],
 )
-def test_what_is_in_line(annotations, data, stays):
+def test_an_up_to_date_config_map_is_recognized(annotations, data, stays):
     config_map = ConfigMap(metadata=ObjectMeta(name=CONFIG_MAP, annotations=annotations), data=data)
     wanted = with_root_ca(config_map, "PEM")
     assert (wanted is config_map) is stays

@@ -32,7 +32,7 @@ def created(writes, plural):
 
 
 @pytest.mark.parametrize("lag", LAGS)
-async def test_a_job_makes_as_many_pods_as_it_has_completions(cluster, lag):
+async def test_a_job_creates_as_many_pods_as_it_has_completions(cluster, lag):
     writes = await start(cluster, lag, job=INITIALIZERS["job"])
     work = template()
     work = PodTemplateSpec(spec=replace(work.spec, restart_policy="Never"))
@@ -52,7 +52,7 @@ async def test_a_job_makes_as_many_pods_as_it_has_completions(cluster, lag):
 
 
 @pytest.mark.parametrize("lag", LAGS)
-async def test_others_make_what_they_are_asked_for_once(cluster, lag):
+async def test_other_controllers_create_each_object_once(cluster, lag):
     names = ("deployment", "replicaset", "replicationcontroller", "daemonset")
     writes = await start(cluster, lag, **{name: INITIALIZERS[name] for name in names})
     client = cluster.client

@@ -90,7 +90,7 @@ spec: {resource: {resource: secrets}}
 """
 
 
-def test_a_failed_migration_says_how_far_it_came() -> None:
+def test_a_failed_migration_reports_its_progress() -> None:
     async def main() -> None:
         async with Cluster(nodes=0, replicas=1, seed=1, clock=LoopClock(1.7e9)) as cluster:
             await cluster.client.create_from_manifest(REFUSAL)

@@ -47,7 +47,7 @@ async def test_every_controller_starts(cluster):
 
 
 @pytest.mark.parametrize("policy", ["Background", "Foreground"])
-async def test_a_deployments_pods_go_with_it(cluster, policy):
+async def test_pods_are_deleted_with_their_deployment(cluster, policy):
     cluster.run("deployment", "replicaset", "garbagecollector")
     spec = DeploymentSpec(replicas=2, selector=selector(), template=template())
     await cluster.client.create(Deployment(metadata=meta(), spec=spec))
@@ -73,7 +73,7 @@ async def test_pods_outlive_a_deployment_that_is_orphaned(cluster):
     assert len(await cluster.pods()) == 1
 
 
-async def test_a_namespace_goes_with_all_that_runs_in_it():
+async def test_a_namespace_is_deleted_with_all_its_workloads():
     """In a whole cluster: no sooner are its pods deleted than their set would have new ones."""
     async with Cluster(nodes=1) as whole:
         client = whole.client
@@ -94,7 +94,7 @@ async def test_a_namespace_goes_with_all_that_runs_in_it():
             assert not (await client.list(kind, namespace="doomed")).items
 
 
-async def test_the_slices_of_a_service_go_with_it(cluster):
+async def test_slices_are_deleted_with_their_service(cluster):
     cluster.run("endpointslice", "garbagecollector")
     ports = (ServicePort(port=80, target_port=8080, protocol="TCP"),)
     await cluster.client.create(

@@ -14,11 +14,11 @@ from tests.controllers.conftest import virtual
     ("step", "nodes", "following"),
     [(0, 100, 0), (0, 101, 1), (1, 90, 1), (1, 89, 0), (0, 5000, 4), (4, 1, 0)],
 )
-def test_few_nodes_more_or_less_change_nothing(step, nodes, following):
+def test_a_small_change_in_node_count_keeps_the_ttl(step, nodes, following):
     assert ttl.select_ttl_boundary_index(step, nodes) == following
 
 
-async def test_all_nodes_of_a_larger_cluster_are_told(cluster, monkeypatch):
+async def test_all_nodes_of_a_larger_cluster_get_the_ttl_annotation(cluster, monkeypatch):
     monkeypatch.setattr(ttl, "_STEPS", ((0, 1, 0), (2, 9, 15)))
     cluster.run("ttl")
 

@@ -12,7 +12,7 @@ from kube.apimachinery.time import time_from_unix_seconds
 from tests.variants import vary
 
 
-async def test_a_finished_job_goes_in_time(cluster):
+async def test_a_finished_job_is_deleted_after_its_ttl(cluster):
     cluster.run("ttl-after-finished", "garbagecollector")
     pods = replace(template(), spec=replace(template().spec, restart_policy="Never"))
     for name, ttl in (("now", 0), ("later", 100), ("never", None)):

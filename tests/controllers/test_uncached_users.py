@@ -42,7 +42,7 @@ USES = {
 
 
 @pytest.mark.parametrize("name", USES)
-async def test_the_controller_looks_again_by_itself(name):
+async def test_the_controller_requeues_by_itself(name):
     beta = {"scheduling.k8s.io/v1beta1": True}
     async with Cluster(
         nodes=0, scheduler=False, controllers=("serviceaccount",), runtime_config=beta

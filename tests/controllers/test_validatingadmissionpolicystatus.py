@@ -48,7 +48,7 @@ async def test_a_policy_is_checked_after_each_change(cluster):
     assert found.status.type_checking.expression_warnings == ()
 
 
-async def test_a_policy_about_custom_resources_is_checked_by_their_definition(cluster):
+async def test_a_policy_about_custom_resources_is_checked_against_their_crd(cluster):
     size = {"type": "object", "properties": {"size": {"type": "integer"}}}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": size}}
     names = {"kind": "Widget", "plural": "widgets"}

@@ -78,7 +78,7 @@ async def test_a_follower_that_goes_away_closes_the_file(tmp_path: Path) -> None
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="an open file can't be removed there")
-async def test_a_follower_that_misses_a_whole_file_is_told(tmp_path: Path) -> None:
+async def test_a_follower_that_misses_a_whole_file_is_notified(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     path.write_text(LINES, newline="\n")
     reader = read_log(log_of(path), PodLogOptions(follow=True), 0)

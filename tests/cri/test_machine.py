@@ -59,7 +59,7 @@ async def test_a_machine_has_its_own_name_processes_and_network(machine):
     assert await machine.run("cat", stdin=b"words") == b"words"
 
 
-async def test_a_failed_program_is_reported_with_its_last_words(machine):
+async def test_a_failed_program_is_reported_with_its_last_output(machine):
     with pytest.raises(NodeCommandError, match=r"^nothing here$"):
         await machine.run("sh", "-c", "echo first >&2; echo nothing here >&2; exit 3")
     with pytest.raises(NodeCommandError, match=r"^sh has failed with exit code 3$"):

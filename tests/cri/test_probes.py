@@ -45,7 +45,7 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
         (Probe(grpc=GRPCAction(port=80)), (True, "service healthy")),
     ],
 )
-async def test_a_probe(probe: Probe, result: tuple[bool, str]) -> None:
+async def test_a_probe_reports_its_result(probe: Probe, result: tuple[bool, str]) -> None:
     async def dial(host: str, number: int) -> Streams:
         assert host == "10.1.2.3"
         if number != 80:
@@ -61,7 +61,7 @@ async def test_a_probe(probe: Probe, result: tuple[bool, str]) -> None:
         assert output == result[1]
 
 
-async def test_a_server_that_does_not_answer_in_time() -> None:
+async def test_a_probe_of_a_slow_server_times_out() -> None:
     async def dial(_: str, __: int) -> Streams:
         await asyncio.Event().wait()
         raise AssertionError

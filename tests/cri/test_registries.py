@@ -44,6 +44,6 @@ def test_mirrors_come_before_the_registry_also_for_containerd(mirrors, registry,
         ([], {"quay.io": "https://me:word@m.example"}, "must not contain credentials"),
     ],
 )
-def test_mistakes_are_refused(plain_http, mirrors, message):
+def test_invalid_registry_settings_are_rejected(plain_http, mirrors, message):
     with pytest.raises(ValueError, match=message):
         RegistrySettings.from_options(plain_http, mirrors)

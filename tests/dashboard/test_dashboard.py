@@ -331,7 +331,7 @@ async def reading(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
             yield http
 
 
-async def test_every_kind_has_a_table_and_no_answer_has_the_value_of_a_secret() -> None:
+async def test_every_kind_has_a_table_and_no_response_has_the_value_of_a_secret() -> None:
     async with Cluster(**STILL) as cluster, reading(cluster) as http:
         copied = {"kubectl.kubernetes.io/last-applied-configuration": "hunter22"}
         await cluster.client.create(

@@ -56,7 +56,7 @@ def texts(answer):
     return [each.to_text() for each in answer.answer]
 
 
-async def test_the_letters_of_the_question_are_repeated(world):
+async def test_the_response_keeps_the_case_of_the_question(world):
     answer = await ask(world, f"WEB.{NS}")
     assert texts(answer) == [f"WEB.{NS}. 30 IN A 10.96.0.1"]
     assert answer.flags & (dns.flags.AA | dns.flags.RA) == dns.flags.AA | dns.flags.RA
@@ -124,7 +124,7 @@ async def test_queries_that_are_not_served_get_the_reason(world):
     assert (await ask(world, "cluster.local", "AXFR")).rcode() == dns.rcode.REFUSED
 
 
-async def test_bytes_that_are_no_query(world):
+async def test_bytes_that_are_no_query_are_rejected(world):
     query = dns.message.make_query("www.example.com", "A")
     wire = query.to_wire()
     broken = dns.message.from_wire(await world.respond(wire[:-3]))
@@ -159,7 +159,7 @@ async def test_a_connection_is_closed_if_its_query_gets_no_response(upstream):
 
 
 @pytest.mark.parametrize(("protocol", "seconds"), [("udp", 0.2), ("tcp", 2)])
-async def test_a_response_with_another_id_is_not_believed(world, upstream, monkeypatch, protocol, seconds):
+async def test_a_response_with_another_id_is_ignored(world, upstream, monkeypatch, protocol, seconds):
     monkeypatch.setattr(forwarder, "SERVER_SECONDS", seconds)
     upstream.wrong_id_over = protocol
     assert (await ask(world, "long.example.com", "TXT")).rcode() == dns.rcode.SERVFAIL

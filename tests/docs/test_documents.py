@@ -83,7 +83,7 @@ def run_pytest(folder: Path) -> None:
 @pytest.mark.parametrize(
     "block", [pytest.param(block, id=block.name) for block in SNIPPETS if not NAMED.match(block.text)]
 )
-def test_python_snippet(block: Block, tmp_path: Path) -> None:
+def test_python_snippets_of_the_manual_run(block: Block, tmp_path: Path) -> None:
     """Runs a snippet as it stands: with pytest if it has tests, otherwise with Python."""
     script = tmp_path / "test_snippet.py"
     script.write_text(block.text)
@@ -159,7 +159,7 @@ CONSOLE = [
 
 @pytest.mark.long
 @pytest.mark.parametrize("document", CONSOLE)
-def test_commands(document: Path, tmp_path: Path) -> None:
+def test_commands_of_the_manual_run(document: Path, tmp_path: Path) -> None:
     """Runs a page's commands in order, with one environment. The ports 23000 to 23999 are replaced by free ones."""
     ports: dict[str, str] = defaultdict(lambda: str(free_port()))
     with ExitStack() as cleanup:

@@ -66,7 +66,7 @@ def shell(tmp_path: Path) -> Iterator[Callable[..., subprocess.Popen[str]]]:
         interrupt(process)
 
 
-def test_the_page_is_true(shell: Callable[..., subprocess.Popen[str]]) -> None:
+def test_the_commands_of_the_page_work(shell: Callable[..., subprocess.Popen[str]]) -> None:
     def looked(command: str, lines: list[str], holds: Callable[[str], bool]) -> None:
         """Repeat the command until its output is as the page says, because the simulated nodes need a
         moment.

@@ -46,7 +46,7 @@ def save(archive: Path) -> None:
 
 
 @pytest.mark.parametrize("section", REAL)
-async def test_commands(section: str, home: Path) -> None:
+async def test_the_commands_of_the_page_work(section: str, home: Path) -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
         refuse("these commands are for root")
     from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces

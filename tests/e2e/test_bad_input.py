@@ -115,7 +115,7 @@ REFUSED = {
 @pytest.mark.parametrize(
     ("method", "path", "body", "content_type", "code", "reason", "message"), REFUSED.values(), ids=REFUSED
 )
-def test_refusals(
+def test_invalid_requests_are_rejected(
     api: Api,
     method: str,
     path: str,
@@ -257,5 +257,5 @@ def test_a_stale_resource_version_is_a_conflict(api: Api, stale: dict[str, Any])
     assert api("GET", f"{CONFIG_MAPS}/stale").json["data"] == {"a": "1"}
 
 
-def test_after_all_that_it_still_serves(api: Api) -> None:
+def test_the_server_still_serves_after_bad_input(api: Api) -> None:
     assert api("GET", "/readyz").text == "ok"

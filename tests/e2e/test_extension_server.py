@@ -116,7 +116,7 @@ def test_top_works_without_an_extension_server(kubectl: Kubectl, namespace: str)
     assert "250m" in kubectl("-n", namespace, "top", "pod", "--as", viewer)
 
 
-async def test_top(kubectl: Kubectl, namespace: str):
+async def test_kubectl_top_uses_the_extension_server(kubectl: Kubectl, namespace: str):
     async def metrics() -> bytes:
         nodes = (await asyncio.to_thread(kubectl.json, "get", "nodes"))["items"]
         return objects(
@@ -136,7 +136,7 @@ async def test_top(kubectl: Kubectl, namespace: str):
 
 
 @pytest.mark.long
-async def test_busy_pods_get_company(kubectl: Kubectl, namespace: str):
+async def test_busy_pods_scale_up(kubectl: Kubectl, namespace: str):
     async def run(*arguments: str, **more: str) -> str:
         return await asyncio.to_thread(kubectl, "-n", namespace, *arguments, **more)
 

@@ -190,7 +190,7 @@ async def bound(client: Client, name: str) -> None:
         pytest.param(10, 15, (), id="ten-times-as-by-default", marks=pytest.mark.slow),
     ],
 )
-async def test_who_follows_a_control_plane_that_is_killed(
+async def test_a_standby_takes_over_from_a_killed_control_plane(
     kills: int, lease: int, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
     """No acknowledged write is lost, no pod is created twice, and the interrupted rollout continues."""

@@ -169,7 +169,7 @@ spec:
 """
 
 
-def test_refusals_read_as_users_know_them(kubectl: Kubectl, namespace: str) -> None:
+def test_errors_have_the_familiar_kubectl_messages(kubectl: Kubectl, namespace: str) -> None:
     n = ("-n", namespace)
     assert 'Error from server (NotFound): pods "nothing" not found' in kubectl.refused(
         "get", "pod", "nothing", *n

@@ -213,7 +213,7 @@ REFUSED: list[Any] = [
 
 @pytest.mark.long
 @pytest.mark.parametrize(("flags", "words"), REFUSED)
-def test_what_cannot_work_is_refused_in_one_line(flags: list[str], words: str, tmp_path: Path) -> None:
+def test_an_unusable_store_is_rejected_in_one_line(flags: list[str], words: str, tmp_path: Path) -> None:
     process = kube(tmp_path, "up", "--port", "0", "--kubeconfig", str(tmp_path / "k.yaml"), *flags)
     sleeps_until_exit(process, at_most=15)
     printed, _ = process.communicate()
@@ -223,7 +223,7 @@ def test_what_cannot_work_is_refused_in_one_line(flags: list[str], words: str, t
 
 @pytest.mark.long
 @pytest.mark.parametrize("output", ["text", "json"])
-def test_it_says_where_it_keeps_everything_and_no_password(output: str, tmp_path: Path) -> None:
+def test_the_store_location_is_printed_without_its_password(output: str, tmp_path: Path) -> None:
     with store_flags(DISTRO, tmp_path) as flags:
         process = kube(
             tmp_path,

@@ -14,7 +14,9 @@ STOP_SECONDS = 2.0
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["Ctrl-C", "SIGTERM"])
 @pytest.mark.long
-def test_it_ends_within_two_seconds_under_open_watches(tmp_path: Path, number: signal.Signals) -> None:
+def test_kube_up_exits_within_two_seconds_despite_open_watches(
+    tmp_path: Path, number: signal.Signals
+) -> None:
     """The exit code is 0 and nothing is printed. The clients see their streams end."""
     kubectl_path = first_kubectl()
     running = start(tmp_path, "--nodes", "3")

@@ -19,7 +19,7 @@ from tests.host.trial import ERRORS, HANGS, RESULTS, Trial, assert_healthy, asse
 pytestmark = pytest.mark.long
 
 
-def test_every_public_callback_has_a_row():
+def test_every_public_callback_has_a_test_case():
     found = {
         name
         for name, annotation in list_parameters()

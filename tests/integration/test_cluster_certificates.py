@@ -55,7 +55,7 @@ async def test_a_certificate_outside_of_its_period_gets_401_or_is_served_for_its
             assert (await status(cluster, pair), await status(cluster, pair, "secret")) == (401, 200)
 
 
-async def test_the_log_says_what_to_do_about_another_authority(caplog: pytest.LogCaptureFixture) -> None:
+async def test_the_log_gives_the_remedy_for_another_ca(caplog: pytest.LogCaptureFixture) -> None:
     stranger = CertificateAuthority.create(time.time(), SeededRandom(1)).issue_admin_cert(time.time())
     async with Cluster(**BARE) as cluster:
         with caplog.at_level(logging.WARNING), pytest.raises(aiohttp.ClientError):

@@ -70,7 +70,7 @@ async def cancelled_after(count: int, **settings: object) -> bool:
     [{"nodes": 1, "listen": ("127.0.0.1", 0)}, {"nodes": 1, "replicas": 3}],
     ids=["listening", "replicated"],
 )
-async def test_a_start_that_is_cancelled_at_any_turn_leaves_nothing(settings) -> None:
+async def test_a_start_that_is_cancelled_at_any_loop_iteration_leaves_nothing(settings) -> None:
     # The loop's own pool would add a thread whenever a cancelled start's address lookup is still running.
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
     await cancelled_after(1_000_000, **settings)

@@ -123,13 +123,13 @@ async def test_an_unreachable_etcd_leaves_nothing_behind() -> None:
 
 
 @one_loop
-async def test_an_invalid_url() -> None:
+async def test_an_invalid_url_is_rejected() -> None:
     with pytest.raises(EtcdURLError, match="is not the URL of a store"):
         await Cluster(store="localhost:2379").start()
 
 
 @one_loop
-async def test_an_authority_that_cannot_be_read_is_refused(server: Server) -> None:
+async def test_an_unreadable_ca_is_rejected(server: Server) -> None:
     store = Etcd3Store(Etcd3Config(endpoints=(server.endpoint,), prefix=b"/broken"), SystemClock())
     await store.put(KEY, b"{}")
     with pytest.raises(CorruptError, match="/kube-actors/pki/ca holds no valid certificate authority"):

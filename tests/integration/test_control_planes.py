@@ -51,7 +51,7 @@ def leads(cluster: Cluster) -> set[str]:
     return {name for name in BOTH if cluster.system.lookup(f"/{name}") is not None}
 
 
-async def test_one_of_them_leads_and_the_next_takes_over_immediately(store: Store) -> None:
+async def test_one_control_plane_leads_and_the_next_takes_over_immediately(store: Store) -> None:
     async with Cluster(store=store, nodes=1) as first, Cluster(store=store, nodes=1) as second:
         assert (leads(first), leads(second)) == (BOTH, set())
         client = second.client
@@ -141,13 +141,15 @@ class Interrupted(Cluster):
         return Once()
 
 
-async def test_a_lost_answer_does_not_stop_the_leader(store: Store, caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_lost_response_does_not_stop_the_leader(
+    store: Store, caplog: pytest.LogCaptureFixture
+) -> None:
     async with Interrupted(store=store, nodes=0, leader_election=QUICK) as cluster:
         assert (cluster.lost, leads(cluster)) == (1, BOTH)
     assert not [record for record in caplog.records if record.levelname == "ERROR"]
 
 
-async def test_each_has_nodes_of_its_own_and_gets_them_again(store: Store) -> None:
+async def test_each_control_plane_has_its_own_nodes_and_gets_them_again(store: Store) -> None:
     async def names(cluster: Cluster) -> list[str]:
         listed = (await cluster.client.list(Node)).items
         addresses = {node.status.addresses[0].address for node in listed}
@@ -165,7 +167,7 @@ async def test_each_has_nodes_of_its_own_and_gets_them_again(store: Store) -> No
 
 
 @pytest.mark.long
-async def test_those_that_start_at_the_same_moment_agree(store: Store) -> None:
+async def test_control_planes_that_start_at_the_same_moment_agree(store: Store) -> None:
     clusters = [Cluster(store=store, nodes=2, listen=("127.0.0.1", 0)) for _ in range(3)]
     try:
         await asyncio.gather(*(cluster.start() for cluster in clusters))
@@ -187,7 +189,7 @@ async def test_those_that_start_at_the_same_moment_agree(store: Store) -> None:
             await cluster.stop()
 
 
-async def test_the_service_leads_only_to_those_that_live(store: Store) -> None:
+async def test_the_kubernetes_service_lists_only_live_control_planes(store: Store) -> None:
     async with Cluster(store=store, nodes=0, listen=("127.0.0.1", 0)) as one:
         other = Cluster(store=store, nodes=0, listen=("127.0.0.1", 0))
         await other.start()

@@ -50,7 +50,7 @@ async def until_gone(client: Client, kind: Any, name: str, namespace: str = "def
             await asyncio.sleep(0.01)
 
 
-async def test_they_are_collected_with_their_owners_and_own_others(client: Client) -> None:
+async def test_custom_resources_are_collected_with_their_owners_and_can_own_others(client: Client) -> None:
     root = await client.create(ConfigMap(metadata=ObjectMeta(name="root")))
     kept = await client.create(ConfigMap(metadata=ObjectMeta(name="kept")))
     made = await client.create(widget("w", root))
@@ -67,7 +67,7 @@ async def test_they_are_collected_with_their_owners_and_own_others(client: Clien
     assert [owner.name for owner in shared.metadata.owner_references] == ["kept"]
 
 
-async def test_they_go_with_their_namespace(client: Client) -> None:
+async def test_custom_resources_are_deleted_with_their_namespace(client: Client) -> None:
     await client.create(Namespace(metadata=ObjectMeta(name="n")))
     await client.create(widget("w", namespace="n"))
     await client.delete(Namespace, "n")
@@ -75,7 +75,7 @@ async def test_they_go_with_their_namespace(client: Client) -> None:
     assert (await client.list(WIDGETS, namespace="n")).items == ()
 
 
-async def test_quotas_go_on_without_a_deleted_definition(client: Client) -> None:
+async def test_quotas_keep_working_after_a_crd_is_deleted(client: Client) -> None:
     hard = {"count/widgets.example.com": Quantity("5"), "configmaps": Quantity("5")}
     await client.create(ResourceQuota(metadata=ObjectMeta(name="q"), spec=ResourceQuotaSpec(hard=hard)))
     await client.wait_for(ResourceQuota, "q", lambda found: "configmaps" in found.status.used)

@@ -22,7 +22,7 @@ from kube.simulation.loop import run
 
 @pytest.mark.long
 @pytest.mark.parametrize(("policy", "verb"), [("Orphan", "patch"), ("Foreground", "delete")])
-def test_dependents_are_handled_over_many_turns_of_the_loop(policy, verb, monkeypatch):
+def test_dependents_are_handled_over_many_loop_iterations(policy, verb, monkeypatch):
     calls, original = [], getattr(TypedClient, verb)
 
     def counted(*arguments, **options):

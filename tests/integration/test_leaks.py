@@ -124,7 +124,7 @@ def remains_of(group):
 
 
 @pytest.mark.long
-async def test_a_running_cluster_keeps_nothing_of_a_deleted_definition():
+async def test_a_running_cluster_keeps_nothing_of_a_deleted_crd():
     group = f"leak{id(object())}.example.com"
     async with Cluster(nodes=0) as cluster:
         client = cluster.client

@@ -132,7 +132,7 @@ async def test_a_policy_can_be_removed_and_then_the_start_is_completed(
 
 @pytest.mark.long
 @pytest.mark.parametrize(("hangs", "reason"), [(False, "connection refused"), (True, "no answer to Post")])
-async def test_a_dead_webhook(
+async def test_a_cluster_starts_despite_a_dead_webhook(
     tmp_path: Path,
     dead: socket.socket,
     caplog: pytest.LogCaptureFixture,
@@ -159,7 +159,7 @@ async def test_a_dead_webhook(
         await cluster.client.delete(MutatingWebhookConfiguration, "dead")
 
 
-async def test_a_dead_conversion_webhook_and_a_dead_extension_server(
+async def test_a_cluster_starts_despite_a_dead_conversion_webhook_and_extension_server(
     tmp_path: Path, dead: socket.socket
 ) -> None:
     schema = {"openAPIV3Schema": {"type": "object"}}

@@ -41,7 +41,7 @@ def node(runtime: Runtime) -> SimpleNamespace:
     return SimpleNamespace(runtime=runtime, clock=FakeClock(), node=Node(), declared=None)
 
 
-async def test_the_present_use_is_the_mean_since_the_last_look():
+async def test_current_usage_is_the_mean_since_the_last_sample():
     runtime = Runtime()
     collector = UsageCollector(node(runtime))
     seen = []

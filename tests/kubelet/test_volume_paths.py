@@ -11,7 +11,7 @@ from tests.platforms import needs
 
 
 @pytest.mark.parametrize("path", ["..", "../w", "a/../../w", "/etc"])
-def test_a_sub_path_that_leads_out_is_refused(path: str):
+def test_a_sub_path_that_escapes_the_volume_is_rejected(path: str):
     with pytest.raises(ValueError, match="must not"):
         resolve_sub_path(VolumeMount(name="v", sub_path=path), {})
     with pytest.raises(ValueError, match="must not"):

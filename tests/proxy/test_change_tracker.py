@@ -59,7 +59,7 @@ def test_a_new_zone_changes_the_endpoints(tracker) -> None:
         assert addresses(tracker.pop_changes()) == [ip]
 
 
-def test_only_what_matters_is_a_change(tracker) -> None:
+def test_only_relevant_updates_count_as_a_change(tracker) -> None:
     piece = endpoint_slice(endpoint("10.0.0.1"), endpoint("10.0.0.2", ready=False))
     tracker.endpoint_slice_changed(None, piece)
     assert list(tracker.pop_changes()) == [WEB]
@@ -71,7 +71,7 @@ def test_only_what_matters_is_a_change(tracker) -> None:
     assert addresses(tracker.pop_changes()) == [], "the slice has left the service"
 
 
-def test_ports_come_and_go_with_their_service(tracker) -> None:
+def test_ports_are_added_and_removed_with_their_service(tracker) -> None:
     both = service(ports=(("", "TCP", 80, 0), ("dns", "UDP", 53, 0)))
     dns = ServicePortName("default", "web", "dns", "UDP")
     tracker.on_service_changed(service(), both)
@@ -83,7 +83,7 @@ def test_ports_come_and_go_with_their_service(tracker) -> None:
     assert tracker.pop_changes() == {}
 
 
-def test_what_a_service_says_about_its_port_in_each_family() -> None:
+def test_a_service_port_is_described_for_each_ip_family() -> None:
     made = service(
         ports=(("", "TCP", 80, 30080),),
         affinity=30,
@@ -124,7 +124,7 @@ def status(*ips):
 
 
 @pytest.mark.parametrize("kind", [{"type": "ExternalName"}, {"ip": "None"}, {"ip": ""}], ids=str)
-def test_these_services_have_no_virtual_server(kind) -> None:
+def test_some_services_have_no_virtual_server(kind) -> None:
     assert service_ports(service(**kind), "IPv4") == {}
 
 

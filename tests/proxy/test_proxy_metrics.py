@@ -20,7 +20,7 @@ def changed_at(seconds: float) -> EndpointSlice:
     )
 
 
-def test_the_time_from_a_change_of_pods_until_the_rules_have_it():
+def test_network_programming_latency_is_measured():
     metrics = ProxyMetrics(START)
     metrics.record_change(EndpointSlice, changed_at(START - 5))  # before kube-proxy has started
     metrics.record_sync(IPV4, {}, 0.01, START + 1)

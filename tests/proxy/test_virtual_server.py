@@ -53,7 +53,7 @@ def hinted(zone1, zone2, node1=(), node2=()):
         pytest.param(EXTERNAL, hinted(("z2",), ("z1",)), "2", "1", True, id="hints don't matter on the node"),
     ],
 )
-def test_a_node_uses_the_endpoints_that(policy, endpoints, cluster, local, has_endpoints) -> None:
+def test_a_node_selects_its_usable_endpoints(policy, endpoints, cluster, local, has_endpoints) -> None:
     port = ServicePort("TCP", "10.96.0.1", 80, **policy)
     found = endpoints_by_port((endpoint_slice(*endpoints),), "IPv4", "here").get(("", "TCP"), ())
     server = build_virtual_server(port, found, "here", "z1")

@@ -140,5 +140,5 @@ def test_only_a_policy_that_reads_the_replicas_can_limit_them(tmp_path, field, c
 @pytest.mark.parametrize(
     ("outcome", "assumptions", "lines"), [("holds", ["a"], 2), ("fails", ["a"], 0), ("holds", [], 0)]
 )
-def test_a_no_needs_no_assumptions(outcome, assumptions, lines):
+def test_a_negative_verdict_needs_no_assumptions(outcome, assumptions, lines):
     assert len(describe_assumptions(outcome, assumptions)) == lines

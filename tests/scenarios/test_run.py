@@ -47,7 +47,7 @@ def result(tmp_path_factory: pytest.TempPathFactory) -> Result:
     return run(tmp_path_factory.mktemp("scenario"))
 
 
-def test_what_happens_to_the_pods(result: Result) -> None:
+def test_a_run_reports_the_outcomes_of_the_pods(result: Result) -> None:
     """Half of the nodes fail. Their four pods are replaced after the usual five minutes, and get the rest of the room."""
     web, task = result.workloads
     assert (web.name, task.name) == ("web", "task")
@@ -72,7 +72,7 @@ def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> Non
     assert ("pods were not ready", "4") in format_key_figures(result)
 
 
-def test_what_the_nodes_show(result: Result) -> None:
+def test_a_run_reports_the_state_of_the_nodes(result: Result) -> None:
     assert [(row.names, row.zone) for row in result.nodes] == [
         (("node-0",), "a"),
         (("node-2",), "a"),
@@ -136,7 +136,7 @@ workloads: [{name: jobs, arrivals: {trace: jobs.csv}}]
     assert list(run(tmp_path, text).requested) == ["cpu", "pods", "example.com/fpga"]
 
 
-def test_why_pods_on_nodes_do_not_run(tmp_path: Path) -> None:
+def test_a_run_reports_why_scheduled_pods_do_not_run(tmp_path: Path) -> None:
     pod = "{{spec: {{containers: [{{name: web, image: 'web:{}'}}]}}}}"
     text = f"""\
 duration: 5m

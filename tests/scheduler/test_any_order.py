@@ -231,7 +231,7 @@ WEIGHTS = {
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_room_is_given_away_once_and_every_pod_bound_once(seed):
+def test_resources_are_allocated_once_and_every_pod_is_bound_once(seed):
     cluster = Cluster(seed)
     for step in cluster.chance.choices(list(WEIGHTS), WEIGHTS.values(), k=STEPS):
         step(cluster)

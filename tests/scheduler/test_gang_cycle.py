@@ -94,7 +94,7 @@ class Place:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_enough_pods_are_bound_or_none(seed):
+def test_a_gang_is_bound_only_if_its_minimum_fits(seed):
     """The number that fits is known in advance, because all pods are alike."""
     chance = random.Random(seed)
     cpus, size = [chance.randint(1, 6) for _ in range(chance.randint(1, 5))], chance.randint(1, 3)
@@ -138,7 +138,7 @@ def test_pods_wait_for_their_group_and_for_each_other():
     assert place.bound() == 3, "the gang runs, so a further pod needs no company"
 
 
-def test_a_smaller_minimum_lets_the_gang_go():
+def test_a_smaller_minimum_lets_the_gang_be_scheduled():
     place = Place(2)
     place.put(group(3))
     for _ in range(3):
@@ -238,7 +238,7 @@ def test_a_gang_preempts_no_more_than_it_needs(seed):
 
 @pytest.mark.parametrize("mode", [None, WHOLE], ids=["single", "all"])
 @pytest.mark.parametrize("preemptor", ["pod", "gang"])
-def test_pods_of_a_group_go_alone_or_together(mode, preemptor):
+def test_pods_of_a_group_are_preempted_alone_or_together(mode, preemptor):
     place = Place(1, 1, 1)
     place.put(group(2, "old", disruption_mode=mode))
     for number in range(2):

@@ -80,7 +80,7 @@ def test_only_what_may_help_queues_a_pod(scheduler, new, queued):
     assert place(scheduler, each) is (SubQueueName.ACTIVE if queued else SubQueueName.UNSCHEDULABLE)
 
 
-def test_a_pod_that_goes_makes_room(scheduler):
+def test_a_deleted_pod_frees_resources(scheduler):
     first, second = pod(requests={"cpu": "1"}), pod(requests={"cpu": "1"})
     scheduler.pod_changed(None, bound(first), 0.0)
     waiting(scheduler, second)
@@ -123,7 +123,7 @@ def test_a_failed_binding_frees_the_room_and_backs_off(scheduler):
     assert scheduler.cache.columns.pod_count[0] == 0
 
 
-def test_a_failed_binding_of_a_pod_that_is_gone_or_bound_is_nobodys_business(scheduler):
+def test_a_failed_binding_of_a_deleted_or_bound_pod_is_ignored(scheduler):
     for says in (None, bound):
         each = pod(requests={"cpu": "500m"})
         scheduler.pod_changed(None, each, 0.0)
@@ -141,7 +141,7 @@ def test_a_pod_that_is_being_deleted_is_not_scheduled(scheduler):
     assert scheduler.schedule_one(0.0) is None
 
 
-def test_no_nodes_is_said_and_the_first_node_helps():
+def test_the_lack_of_nodes_is_reported_and_the_first_node_requeues_the_pod():
     made = Scheduler(random.Random(1))
     assert waiting(made, pod()).note == "no nodes available to schedule pods"
     made.node_changed(None, node("n"), 0.0)

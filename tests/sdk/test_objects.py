@@ -15,7 +15,7 @@ def pod(**fields):
     return Pod(metadata=ObjectMeta(name="web"), spec=PodSpec(containers=(Container(name="c", **fields),)))
 
 
-def test_objects_become_dicts_and_come_back():
+def test_objects_round_trip_through_dicts():
     site = {"apiVersion": "example.com/v1", "kind": "Site", "metadata": {"name": "a"}, "spec": {"pages": [1]}}
     assert kube.to_dict(kube.from_dict(site)) == site
     assert kube.from_dict(kube.to_dict(pod(image="i"))) == pod(image="i")
@@ -23,7 +23,7 @@ def test_objects_become_dicts_and_come_back():
     assert kube.to_dict(ObjectList((pod(),), "1"))["items"] == [kube.to_dict(pod())]
 
 
-def test_yaml_and_repr_leave_out_what_nobody_reads():
+def test_yaml_and_repr_omit_unimportant_fields():
     metadata = ObjectMeta(name="a", managed_fields=(ManagedFieldsEntry(manager="m"),))
     secret = Secret(metadata=metadata, data={"k": b"hi"})
     assert kube.to_yaml(secret) == "apiVersion: v1\ndata:\n  k: aGk=\nkind: Secret\nmetadata:\n  name: a\n"

@@ -11,7 +11,7 @@ from kube.sdk.pods.streams import LogLines
 from tests.sdk.contract.world import manifest
 
 
-async def test_lines_and_characters_may_be_split_between_pieces():
+async def test_lines_and_characters_may_be_split_between_chunks():
     async def pieces():
         for byte in "één\n\ntwee".encode():
             yield bytes((byte,))

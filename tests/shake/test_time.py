@@ -80,7 +80,7 @@ def test_harm_that_comes_after_the_pause_at_the_start_is_found(jobs: int) -> Non
     assert found(result) == ["ConfigMap default/part differs in data.reset"]
 
 
-def test_an_operator_that_connects_later_than_the_patience_lasts_is_waited_for() -> None:
+def test_an_operator_that_connects_later_than_the_timeout_is_waited_for() -> None:
     async def operator(client: Client) -> None:
         await asyncio.sleep(35)
         await put(client, "first")

@@ -48,7 +48,7 @@ def one() -> Iterator[Elsewhere]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("batch", range(BATCHES))
-def test_the_store_keeps_its_promises(batch: int, one: Elsewhere) -> None:
+def test_the_store_keeps_its_invariants(batch: int, one: Elsewhere) -> None:
     first = FIRST + batch * SIZE
     with Elsewhere(batch + 1) as other:
         result = run_twice(range(first, first + SIZE), one, other, every=EVERY)

@@ -193,7 +193,7 @@ def test_a_copy_may_encrypt_what_its_original_did_not(shop):
     run(main())
 
 
-def test_mistakes_are_named(shop, tmp_path):
+def test_usage_errors_are_reported(shop, tmp_path):
     with pytest.raises(ValueError, match="in memory: leave out data_dir"):
         Cluster(snapshot=shop[0], data_dir=tmp_path)
     with pytest.raises(TypeError, match=r"the result of await cluster\.snapshot\(\)"):

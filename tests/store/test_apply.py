@@ -98,7 +98,9 @@ THREE = (Put(b"a", b"1"), Put(b"b", b"2"), Put(b"c", b"3"))
         pytest.param(LeaseRevokeRequest(7), LeaseNotFoundError, {}, id="revoke, no lease"),
     ],
 )
-def test_requests(request_: object, result: object, after: dict[bytes, bytes | None]) -> None:
+def test_requests_are_applied_with_the_expected_results(
+    request_: object, result: object, after: dict[bytes, bytes | None]
+) -> None:
     made = machine(*THREE)
     found = made.apply(request_)
     if isinstance(result, type):
@@ -191,7 +193,7 @@ EQ, GT, LT, NE = CompareResult
         else str(value)
     ),
 )
-def test_comparisons(compare_: Compare, holds: bool) -> None:
+def test_txn_comparisons_are_evaluated(compare_: Compare, holds: bool) -> None:
     made = machine(*THREE, Put(b"a", b"x"))
     result = made.apply(Txn((compare_,), (), (Range(b"a"),)))
     assert isinstance(result, TxnResult)
@@ -326,7 +328,7 @@ def ranged(request: Range) -> RangeResult:
         ),
     ],
 )
-def test_ranges(request_: Range, keys: str, count: int, more: bool) -> None:
+def test_ranges_return_the_expected_keys(request_: Range, keys: str, count: int, more: bool) -> None:
     result = ranged(request_)
     assert b"".join(kv.key for kv in result.kvs).decode() == keys
     assert (result.count, result.more, result.revision) == (count, more, 7)

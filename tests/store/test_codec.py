@@ -130,7 +130,7 @@ def decoded(pieces: Iterable[bytes]) -> Snapshot:
 
 @given(st.integers(0, 10_000), st.integers(1, 400))
 @settings(max_examples=60, deadline=None)
-def test_a_snapshot_comes_back_whatever_the_size_of_its_pieces(seed: int, piece_bytes: int) -> None:
+def test_a_snapshot_round_trips_with_any_chunk_size(seed: int, piece_bytes: int) -> None:
     state = random_state(seed).snapshot()
     snapshot = Snapshot(10, 3, ConfState((1, 2), (3,)), state)
     pieces = list(codec.encode_snapshot(snapshot, piece_bytes))
@@ -154,7 +154,7 @@ def test_a_value_that_is_current_and_in_the_history_is_in_a_snapshot_once() -> N
     assert restored.live[b"k"] is next(iter(restored.changes))
 
 
-def test_pieces_have_about_the_requested_size() -> None:
+def test_chunks_have_about_the_requested_size() -> None:
     machine = StateMachine(lambda: 0.0)
     for number in range(100):
         machine.apply(Put(b"k%d" % number, b"x" * 1000))
@@ -164,7 +164,7 @@ def test_pieces_have_about_the_requested_size() -> None:
     assert len(pieces) > 15
 
 
-def test_pieces_that_are_missing_cut_or_out_of_order_are_refused() -> None:
+def test_missing_truncated_or_reordered_chunks_are_rejected() -> None:
     snapshot = Snapshot(1, 1, ConfState(), random_state(4).snapshot())
     pieces = list(codec.encode_snapshot(snapshot, 50))
     for bad in (pieces[:-1], pieces[1:], [], [*pieces, pieces[-1]], [*pieces[:-1], pieces[-1][:-1]]):

@@ -31,7 +31,7 @@ Make = Callable[..., Awaitable[Any]]
         ),
     ],
 )
-def test_members_that_differ_from_the_majority(
+def test_members_that_differ_from_the_majority_are_found(
     hashes: dict[int, tuple[int, int]], corrupt: tuple[int, ...]
 ) -> None:
     made = {member: HashKV(value, 9, compacted) for member, (value, compacted) in hashes.items()}

@@ -25,13 +25,15 @@ def ranges(parts: list[tuple[bytes, bytes]]) -> KeyRanges:
 
 
 @given(PARTS, st.lists(KEYS))
-def test_a_key_is_in_when_a_part_covers_it(parts: list[tuple[bytes, bytes]], keys: list[bytes]) -> None:
+def test_a_key_is_contained_if_one_range_covers_it(
+    parts: list[tuple[bytes, bytes]], keys: list[bytes]
+) -> None:
     made = ranges(parts)
     assert [key in made for key in keys] == [any(covers(part, key) for part in parts) for key in keys]
 
 
 @given(PARTS, PARTS, st.lists(KEYS))
-def test_a_union_has_what_either_has(
+def test_a_union_contains_the_keys_of_both_ranges(
     one: list[tuple[bytes, bytes]], other: list[tuple[bytes, bytes]], keys: list[bytes]
 ) -> None:
     made = ranges(one).union(ranges(other))

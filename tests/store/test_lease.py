@@ -41,7 +41,7 @@ def test_grants_that_are_refused(leader: Lessor, lease: int, ttl: int, error: ty
         leader.grant(lease, ttl)
 
 
-def test_many_leases_that_expire_at_once_come_in_portions(leader: Lessor, now: Now) -> None:
+def test_many_leases_that_expire_at_once_come_in_batches(leader: Lessor, now: Now) -> None:
     for lease in range(1, 26):
         leader.grant(lease, 5)
     now.seconds += 5

@@ -95,7 +95,7 @@ async def test_optimistic_requests(any_size: Any) -> None:
     assert (await store.optimistic_delete(b"k", swapped.revision)).kv is None
 
 
-async def test_txns(any_size: Any) -> None:
+async def test_txns_are_applied(any_size: Any) -> None:
     store = any_size.store
     assert (await store.txn(build_optimistic_put_txn(b"k", b"1", 0))).succeeded
     refused = await store.txn(build_optimistic_put_txn(b"k", b"2", 0))
@@ -134,7 +134,7 @@ REFUSALS: dict[str, tuple[Callable[[Any], Awaitable[object]], type[StoreError]]]
 
 
 @pytest.mark.parametrize(("call", "error"), REFUSALS.values(), ids=REFUSALS)
-async def test_refusals(
+async def test_invalid_requests_are_rejected(
     cluster: Make, call: Callable[[Any], Awaitable[object]], error: type[StoreError]
 ) -> None:
     net = await cluster(1)
@@ -144,7 +144,7 @@ async def test_refusals(
     assert (await net.store.put(b"k", b"v")).revision == 2
 
 
-async def test_compaction(any_size: Any) -> None:
+async def test_compaction_removes_old_revisions(any_size: Any) -> None:
     store = any_size.store
     for number in range(5):
         await store.put(b"k", b"%d" % number)
@@ -162,7 +162,7 @@ async def test_compaction(any_size: Any) -> None:
     assert sizes == [6] * len(sizes)
 
 
-async def test_status(any_size: Any) -> None:
+async def test_status_reports_the_state_of_the_store(any_size: Any) -> None:
     await any_size.store.put(b"key", b"value")
     status = await any_size.store.status()
     assert (status.member, status.leader, status.raft_term) == (1, 1, 1)
@@ -170,7 +170,7 @@ async def test_status(any_size: Any) -> None:
     assert (status.revision, status.keys, status.db_size, status.db_size_in_use) == (2, 1, 8, 8)
 
 
-async def test_proposals_of_one_turn_travel_together(cluster: Make) -> None:
+async def test_proposals_of_one_loop_iteration_are_batched(cluster: Make) -> None:
     net = await cluster(3)
     sent: list[Any] = []
     transport = net.store.front._transport
@@ -432,7 +432,7 @@ async def test_a_log_of_large_entries_is_cut_by_its_bytes(cluster: Make) -> None
     assert member.storage.log_size < 65 << 20
 
 
-async def test_one_member_of_three_may_come_and_go_under_load(cluster: Make) -> None:
+async def test_one_member_of_three_may_stop_and_restart_under_load(cluster: Make) -> None:
     net = await cluster(3)
     acknowledged: list[bytes] = []
 
@@ -457,7 +457,7 @@ async def test_one_member_of_three_may_come_and_go_under_load(cluster: Make) -> 
     assert await net.store.current_revision() == 1 + len(keys)
 
 
-async def test_too_many_at_once_wait_for_their_turn(cluster: Make) -> None:
+async def test_excess_concurrent_requests_are_queued(cluster: Make) -> None:
     net = await cluster(1, max_in_flight=10)
     results = await asyncio.gather(*(net.store.put(b"%d" % number, b"") for number in range(100)))
     assert [result.revision for result in results] == list(range(2, 102))
@@ -526,7 +526,7 @@ async def test_a_waiter_whose_callback_raises_does_not_disturb_the_others(cluste
 
 
 @pytest.mark.parametrize("replicas", [0, 2, 4, 7])
-def test_a_store_has_an_odd_few_replicas(replicas: int) -> None:
+def test_a_store_has_a_small_odd_number_of_replicas(replicas: int) -> None:
     with pytest.raises(ValueError, match="1, 3 or 5"):
         StoreConfig(replicas=replicas)
 

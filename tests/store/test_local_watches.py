@@ -228,7 +228,7 @@ async def test_a_compacted_start_is_refused_with_the_next_possible_revision(clus
     assert len(net.store.front.subscriptions) == 0
 
 
-async def test_a_long_history_is_read_in_portions_without_blocking_the_event_loop(cluster: Make) -> None:
+async def test_a_long_history_is_read_in_batches_without_blocking_the_event_loop(cluster: Make) -> None:
     net = await cluster(1)
     for _ in range(60):
         await asyncio.gather(*(net.store.put(b"k", b"") for _ in range(100)))

@@ -164,7 +164,7 @@ async def test_a_member_accepts_no_input_before_its_work_is_settled(world: World
         world.member.handle([])
 
 
-async def test_many_entries_are_applied_in_portions_after_a_start(
+async def test_many_entries_are_applied_in_batches_after_a_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = World((1,))

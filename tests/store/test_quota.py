@@ -133,7 +133,7 @@ async def fill(store: Any) -> None:
         await store.put(b"k%02d" % number, BIG)
 
 
-async def test_a_store_that_is_full(cluster: Make) -> None:
+async def test_a_full_store_raises_the_nospace_alarm(cluster: Make) -> None:
     three = await cluster(3, quota_bytes=10_000)
     store = three.store
     lease = await store.grant(60)

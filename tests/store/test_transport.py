@@ -28,7 +28,7 @@ def test_messages_arrive_by_reference_and_in_order() -> None:
     assert one.messages == []
 
 
-def test_the_sender_is_told_about_lost_messages() -> None:
+def test_the_sender_is_notified_of_lost_messages() -> None:
     transport = InProcessTransport()
     one, full = Box(), Box(takes=False)
     transport.attach(1, one)
@@ -37,7 +37,7 @@ def test_the_sender_is_told_about_lost_messages() -> None:
     assert one.messages == [PeerUnreachable(2), PeerUnreachable(3)]
 
 
-def test_the_sender_is_told_the_result_of_every_snapshot() -> None:
+def test_the_sender_is_notified_of_the_result_of_every_snapshot() -> None:
     transport = InProcessTransport()
     one, two = Box(), Box()
     transport.attach(1, one)

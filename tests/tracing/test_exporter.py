@@ -37,7 +37,7 @@ async def exporting(collector: Collector, monkeypatch: pytest.MonkeyPatch):
     await made.aclose()
 
 
-async def test_what_a_receiver_gets(collector: Collector, exporting):
+async def test_a_receiver_gets_the_exported_spans(collector: Collector, exporting):
     exporting[0].add(span())
     (found,) = await collector.until(lambda: collector.spans)
     assert (found.service, found.name, found.error) == ("apiserver", "GET", "broken")
@@ -45,7 +45,7 @@ async def test_what_a_receiver_gets(collector: Collector, exporting):
     assert (found.start, found.end, found.attributes, found.links) == (4, 5, {"code": 200}, [f"{7:016x}"])
 
 
-async def test_a_receiver_for_grpc(grpc_collector: Collector):
+async def test_spans_are_exported_over_grpc(grpc_collector: Collector):
     made = SpanExporter(create_span_receiver(grpc_collector.url), Metrics())
     made.add(span())
     await made.aclose()
@@ -63,7 +63,7 @@ async def test_a_receiver_that_fails(collector: Collector, exporting, status: in
     assert [each.name for each in collector.spans] == (["first", "second"] if kept else ["second"])
 
 
-async def test_a_surrogate_costs_no_span(collector: Collector, exporting):
+async def test_a_surrogate_character_loses_no_span(collector: Collector, exporting):
     exporting[0].add(Span("kubelet", "\udce9", SpanContext(1, 2), 3, 4, 5, {"file": "\udce9"}, "\ud800"))
     (found,) = await collector.until(lambda: collector.spans)
     assert (found.name, found.attributes, found.error) == (r"\udce9", {"file": r"\udce9"}, r"\ud800")
@@ -134,7 +134,7 @@ def test_retry_after_that_is_no_number(value: str, seconds: float):
     assert _parse_retry_after({"Retry-After": value, "Date": "Fri, 01 Jan 2027 00:00:00 GMT"}) == seconds
 
 
-async def test_a_receiver_that_is_gone_costs_no_more_than_the_queue():
+async def test_an_unreachable_receiver_costs_no_more_memory_than_the_queue():
     metrics = Metrics()
     with socket() as refusing:
         refusing.bind(("127.0.0.1", 0))  # without `listen`, it refuses connections

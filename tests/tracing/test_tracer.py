@@ -39,7 +39,7 @@ class Rig:
         ("", None),
     ],
 )
-def test_the_header_of_clients(header, context):
+def test_the_trace_header_of_clients_is_parsed(header, context):
     assert span_context_from_headers({"traceparent": header}) == context
 
 
@@ -128,7 +128,7 @@ def test_a_trace_goes_on_in_another_process_and_ends_at_the_same_time():
     assert there.tracer.cause_from_headers({"traceparent": "x"}) is None
 
 
-def test_a_rate_is_a_part_of_all_traces():
+def test_the_sampling_rate_selects_a_share_of_all_traces():
     rig = Rig(0.25)
     for _ in range(2000):
         with rig.tracer.trace_external_request("apiserver", "GET"):

@@ -56,7 +56,7 @@ CASES = {
 
 @pytest.mark.long
 @pytest.mark.parametrize(("objects", "remedy", "reason", "words"), CASES.values(), ids=CASES)
-def test_a_cron_job_has_no_running_pod_because(objects, remedy, reason, words):
+def test_a_cron_job_without_a_running_pod_is_explained(objects, remedy, reason, words):
     async def findings():
         async with Cluster(nodes=1, seed=1, clock=LoopClock(START)) as cluster:
             for each in objects:

@@ -340,7 +340,7 @@ def test_a_failed_pull_of_an_image_that_the_node_has_names_the_policy(
     assert ("imagePullPolicy: IfNotPresent" in finding.advice) == is_advised
 
 
-def test_a_pod_that_is_well_has_no_findings():
+def test_a_healthy_pod_has_no_findings():
     assert (
         collect_findings(PodEvidence(pod=pod(containerStatuses=[state(ready=True)], **READY), now=NOW)) == ()
     )

@@ -73,7 +73,7 @@ async def test_rules_that_the_kernel_refuses_are_loaded_again(world):
     assert "ingress/default/all" in kernel.commands[-1]
 
 
-async def test_policies_that_are_not_enforced_say_so_and_their_pods_do_not_start(world):
+async def test_unenforced_policies_are_reported_and_their_pods_do_not_start(world):
     client, kernel, actor = world
     kernel.refusals = inf
     await client.create(policy("web", {"app": "web"}))

@@ -49,7 +49,7 @@ async def measured(cluster: Cluster) -> list[str]:
 
 
 @virtual
-async def test_a_partition_as_planned():
+async def test_a_node_partition_follows_its_schedule():
     plan = NodeFailure(kind="partition", node="node-0", at="1m", duration="3m")
     async with cluster(plan) as whole:
         client, clock = whole.client, whole.system.clock
@@ -162,7 +162,7 @@ async def test_a_killed_node_can_not_be_asked():
 
 
 @virtual
-async def test_a_deleted_node_that_returns_takes_no_range_of_another():
+async def test_a_deleted_node_that_returns_does_not_take_the_pod_cidr_of_another():
     async with cluster() as whole:
         client = whole.client
         before = (await client.get(Node, "node-0")).spec.pod_cidr
@@ -178,7 +178,7 @@ async def test_a_deleted_node_that_returns_takes_no_range_of_another():
 
 
 @virtual
-async def test_the_pods_of_a_killed_node_can_be_evicted_at_once_and_the_node_mended():
+async def test_the_pods_of_a_killed_node_can_be_evicted_at_once_and_the_node_repaired():
     async with cluster() as whole:
         client, labels = whole.client, {"app": "db"}
         template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "db", "image": "db"}]}}

@@ -61,7 +61,7 @@ async def get(url: str, token: str = "root") -> tuple[int, str]:
 
 
 @pytest.mark.long
-async def test_the_api_server_passes_requests_on(kube_cluster: Cluster, node: str):
+async def test_the_api_server_proxies_requests_to_the_kubelet(kube_cluster: Cluster, node: str):
     api = f"{kube_cluster.url}/api/v1"
     pod = f"{api}/namespaces/default/pods/web"
     assert await get(f"{pod}/log") == (200, "one\ntwo\n")
@@ -85,7 +85,7 @@ async def test_the_api_server_passes_requests_on(kube_cluster: Cluster, node: st
 
 
 @needs.special_files
-async def test_the_proxy_reaches_the_ports_of_far_pods(
+async def test_the_proxy_reaches_the_ports_of_remote_pods(
     kube_cluster: Cluster, node: str, monkeypatch: pytest.MonkeyPatch
 ):
     """The connection leads through the kubelet's port-forward."""
@@ -116,7 +116,7 @@ async def test_the_proxy_reaches_the_ports_of_far_pods(
 
 
 @pytest.mark.long
-async def test_a_kubelet_asks_the_api_server_who_may_do_what(node: str):
+async def test_a_kubelet_delegates_authorization_to_the_api_server(node: str):
     assert await get(f"{node}/containerLogs/default/web/main") == (200, "one\ntwo\n")
     assert await get(f"{node}/nothing") == (404, "404 page not found\n")
     assert await get(f"{node}/pods", token="") == (401, "Unauthorized")
@@ -142,7 +142,7 @@ async def test_logs_and_pods_can_only_be_read(kube_cluster: Cluster, node: str):
 
 
 @pytest.mark.long
-async def test_the_use_of_resources(kube_cluster: Cluster, node: str):
+async def test_the_kubelet_reports_resource_usage(kube_cluster: Cluster, node: str):
     """The API server passes on the answers of the kubelet's own server, which metrics-server asks directly."""
     await kube_cluster.add_node(KubeletConfig(node_name="near", unschedulable=True))
     for name, pods in (("far", ["web"]), ("near", [])):
@@ -190,7 +190,7 @@ async def test_statistics_need_rights_of_their_own(kube_cluster: Cluster, node: 
     )
 
 
-async def test_a_kubelet_that_has_stopped(kube_cluster: Cluster):
+async def test_a_request_to_a_stopped_kubelet_gives_503(kube_cluster: Cluster):
     """The messages are upstream's."""
     async with AsyncExitStack() as stack:
         transport = HTTPTransport(kube_cluster.kubeconfig().connection())

@@ -60,7 +60,7 @@ async def test_closing_fails_waiting_senders_and_counts_lost_messages():
     assert len(box.queue) == 0
 
 
-async def test_the_newest_of_a_key_takes_the_place_of_the_older():
+async def test_the_newest_message_of_a_key_replaces_the_older_one():
     box = mailbox(2, Overflow.COALESCE)
     for message in (("x", 1), ("y", 1), ("x", 2), ("x", 3)):
         assert box.put(message)
@@ -107,7 +107,7 @@ def test_coalescing_keeps_the_last_of_each_key_in_the_order_of_the_first(message
 
 
 @given(st.lists(st.one_of(st.just("take"), st.integers())), st.integers(1, 4))
-def test_under_wait_every_message_that_was_taken_comes_out_once_and_in_order(steps, capacity):
+def test_the_wait_policy_delivers_every_accepted_message_once_and_in_order(steps, capacity):
     box = mailbox(capacity)
     taken, out = [], []
     for step in steps:
@@ -177,7 +177,7 @@ async def test_back_pressure_holds_the_sender_until_the_actor_has_room(system):
     assert seen == list(range(8))
 
 
-async def test_an_actor_is_told_that_its_stream_broke_after_what_came_before(system):
+async def test_an_actor_is_notified_of_a_broken_stream_after_the_earlier_messages(system):
     gate, seen = asyncio.Event(), []
     spec = MailboxSpec(capacity=3, overflow=Overflow.CLOSE)
     ref = system.spawn(lambda: Slow(gate, seen), name="watcher", mailbox=spec)

@@ -108,7 +108,7 @@ async def test_many_messages_do_not_block_the_event_loop(system, kind):
     assert len(seen) == 4 * MAX_MESSAGES_PER_TURN
 
 
-async def test_a_turn_ends_when_its_time_is_up():
+async def test_message_handling_yields_when_its_time_slice_is_used_up():
     seconds = iter(range(0, 10_000, 1))
     seen = []
     async with ActorSystem(stopwatch=lambda: next(seconds) * 0.002) as system:
@@ -213,7 +213,7 @@ async def test_an_ask_is_answered_with_what_the_handler_returns(system):
     assert await ref.ask(Get("later"), timeout=60) == "1"
 
 
-async def test_a_refusal_is_an_answer_and_no_failure(system):
+async def test_a_refusal_is_a_reply_and_not_a_failure(system):
     ref = await system.start(Server, name="server")
     with pytest.raises(RefusedError, match="no"):
         await ref.ask(Get("refuse"), timeout=60)
@@ -236,7 +236,7 @@ async def test_a_failure_fails_the_ask_at_once_and_restarts_the_actor(system, ke
     assert system.describe()[0].restarts == 1
 
 
-async def test_what_is_to_be_answered_later_is_closed_when_the_actor_stops_before_its_first_step(system):
+async def test_a_deferred_reply_is_closed_when_the_actor_stops_before_its_first_step(system):
     server = Server()
     ref = await system.start(lambda: server, name="server")
     work = server.look_up("a")
@@ -419,14 +419,14 @@ class RelayByTask(Relay):
 
 
 @pytest.mark.parametrize("names", ["a", "ba", "bcb"])
-async def test_asks_in_a_circle_are_answered_if_no_handler_waits(system, names):
+async def test_cyclic_asks_are_answered_if_no_handler_waits(system, names):
     refs = {}
     for name in "abc":
         refs[name] = system.spawn(lambda: RelayByTask(refs), name=name)
     assert await refs["a"].ask(names, timeout=60) == "end"
 
 
-async def test_a_circle_through_a_deferred_answer_raises_if_a_handler_waits_for_it(system):
+async def test_a_cycle_through_a_deferred_reply_raises_if_a_handler_waits_for_it(system):
     refs = {}
     refs["a"] = system.spawn(lambda: Relay(refs), name="a")
     refs["b"] = system.spawn(lambda: RelayByTask(refs), name="b")
@@ -443,7 +443,7 @@ async def test_a_circle_through_a_deferred_answer_raises_if_a_handler_waits_for_
         ("abca", "/a -> /b -> /c -> /a"),
     ],
 )
-async def test_asks_in_a_circle_raise_at_once(system, names, circle):
+async def test_cyclic_asks_raise_at_once(system, names, circle):
     refs = {}
     for name in "abc":
         refs[name] = system.spawn(lambda: Relay(refs), name=name)

@@ -99,7 +99,9 @@ async def test_a_loop_of_failing_restarts_can_be_stopped_at_once(stage, target, 
 
 @pytest.mark.parametrize(("limit", "expected"), [(math.inf, 8), ("10s", 8), (3, 6), (0, 0)])
 @staged
-async def test_each_child_gets_its_own_time_to_stop_and_a_cut_is_logged(stage, limit, expected, caplog):
+async def test_each_child_gets_its_own_stop_timeout_and_exceeding_it_is_logged(
+    stage, limit, expected, caplog
+):
     """OTP: sup_stop_infinity, sup_stop_timeout, sup_stop_brutal_kill."""
     stage.spawn_supervisor()
     for name in "ab":

@@ -99,7 +99,7 @@ async def test_unlike_in_pekko_a_stack_overflow_is_an_ordinary_failure(stage):
 
 
 @staged
-async def test_each_current_monitor_hears_once_of_a_stop_and_never_of_a_restart(stage):
+async def test_each_current_monitor_is_notified_once_of_a_stop_and_never_of_a_restart(stage):
     target = stage.spawn("t")
     for name in "abc":
         stage.spawn(name, setup=lambda context: context.monitor(target))
@@ -144,7 +144,7 @@ async def test_a_queued_notice_ends_with_its_monitor(stage, way):
 
 
 @staged
-async def test_a_restarted_parent_hears_nothing_of_its_former_children(stage):
+async def test_a_restarted_parent_is_not_notified_about_its_former_children(stage):
     parent = stage.spawn("p", setup=lambda context: context.monitor(stage.spawn("c", "p", cleanup=busy(0.5))))
     assert (await stage.record_hooks(parent, crash), stage.seen) == ("-c -p +p +c", [])
 

@@ -262,7 +262,7 @@ async def test_a_factory_that_raises_on_a_restart_is_a_failure_too(system):
     ],
 )
 @pytest.mark.parametrize("strategy", list(Strategy))
-async def test_whether_a_child_is_restarted(restart, message, lives, strategy):
+async def test_the_restart_policy_decides_whether_a_child_is_restarted(restart, message, lives, strategy):
     log = []
     async with ActorSystem(supervision=Supervision(strategy, backoff=AT_ONCE)) as system:
         ref = system.spawn(lambda: Child("x", log), name="x", restart=restart)

@@ -16,7 +16,7 @@ async def settle(turns=20):
         await asyncio.sleep(0)
 
 
-async def test_a_timer_is_a_message_from_oneself_that_dies_with_the_actor():
+async def test_a_timer_sends_a_message_to_its_actor_and_ends_with_it():
     seen = []
 
     class Timed(Actor):

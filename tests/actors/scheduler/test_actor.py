@@ -271,7 +271,7 @@ async def test_a_pod_that_another_client_has_bound_uses_resources(world):
     await world.bound(1)
 
 
-async def test_a_restarted_actor_goes_on_from_what_is_stored(world):
+async def test_a_restarted_scheduler_resumes_from_the_stored_state(world):
     await world.create_node("only", cpu="2")
     ref = world.start()
     await world.client.create(pod("before", cpu="1"))
@@ -288,7 +288,7 @@ async def test_a_restarted_actor_goes_on_from_what_is_stored(world):
     await world.condition("too-much", "False")
 
 
-async def test_it_explains_and_counts(world):
+async def test_the_scheduler_explains_decisions_and_exports_metrics(world):
     await world.create_node("open")
     await world.create_node("closed", unschedulable=True)
     ref = world.start()
@@ -400,7 +400,7 @@ async def test_a_pod_waits_for_its_permit(world):
     await world.bound(1)
 
 
-async def test_a_more_important_pod_takes_the_room_of_others(world):
+async def test_a_higher_priority_pod_preempts_others(world):
     await world.create_node("only", cpu="2")
     world.start()
     for name in ("a", "b"):
@@ -421,7 +421,7 @@ async def test_a_more_important_pod_takes_the_room_of_others(world):
         assert event.message == f"Preempted by pod {incoming.metadata.uid} on node only"
 
 
-async def test_a_victim_with_a_grace_period_shows_why_it_goes_and_the_other_pod_where_it_will_be(world):
+async def test_preemption_marks_the_victim_and_nominates_a_node_during_the_grace_period(world):
     await world.create_node("only", cpu="1")
     world.start()
     await world.client.create(pod("old", cpu="1"))
@@ -507,7 +507,7 @@ async def test_a_pod_that_changes_before_its_first_condition_is_written_gets_bot
     assert (await world.client.get(Pod, "web", namespace="default")).metadata.labels["changed"] == "yes"
 
 
-async def test_a_binding_whose_answer_is_lost_is_looked_up(world):
+async def test_a_binding_whose_response_is_lost_is_looked_up(world):
     await world.create_node("only", cpu="1")
 
     class Losing(Refusing):

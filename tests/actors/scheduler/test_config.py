@@ -163,7 +163,7 @@ async def test_errors_fail_only_pods_that_need_the_extender():
             assert await node_of(cluster, "special") == "node-0"
 
 
-async def test_an_extender_that_may_be_ignored_holds_nothing_up():
+async def test_an_ignorable_extender_does_not_block_scheduling():
     bound = asyncio.Event()
 
     async def silence(_):
@@ -230,6 +230,6 @@ async def test_several_schedulers_share_a_cluster():
         )
 
 
-def test_mistakes_are_named_before_anything_starts():
+def test_configuration_errors_are_reported_before_anything_starts():
     with pytest.raises(ConfigurationError, match="profile: there is no such field: did you mean profiles"):
         Cluster(scheduler_config={"profile": []})

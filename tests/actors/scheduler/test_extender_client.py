@@ -15,7 +15,7 @@ from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
 from tests.cri.programs.workloads import build_pod
 
 
-async def test_two_extenders_at_one_address_have_their_own_authorities():
+async def test_two_extenders_at_one_address_have_their_own_cas():
     ours, other = (CertificateAuthority.create(time.time(), SeededRandom(seed)) for seed in (1, 2))
 
     async def answer(_request):

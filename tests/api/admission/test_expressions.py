@@ -16,7 +16,7 @@ from kube.api.admission.expressions import CONDITION_RESULT_TYPES, MESSAGE_RESUL
         ("object.a", "must evaluate to bool but got dyn"),
     ],
 )
-def test_a_condition_of_a_webhook(source: str, fault: str) -> None:
+def test_a_webhook_match_condition_is_evaluated(source: str, fault: str) -> None:
     found = AdmissionCelCompiler(params=False).compile(source, CONDITION_RESULT_TYPES)
     assert fault in found.fault
     assert (found.program is None) is bool(fault)

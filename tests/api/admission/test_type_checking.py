@@ -54,7 +54,7 @@ def policy(resource: str, *expressions: str, params: str = "", **variables: str)
         ("variables.labels == 1", 18, NO_OVERLOAD.format("==", "map(string, string), int")),
     ],
 )
-def test_an_expression_about_deployments(expression: str, column: int, fault: str) -> None:
+def test_expressions_about_deployments_are_type_checked(expression: str, column: int, fault: str) -> None:
     found = type_check_policy(
         policy("apps/v1/deployments", expression, labels="object.metadata.labels"), TABLE
     )
@@ -63,7 +63,7 @@ def test_an_expression_about_deployments(expression: str, column: int, fault: st
     assert [each.warning for each in found] == ([wanted] if fault else [])
 
 
-def test_each_kind_has_its_own_fault() -> None:
+def test_each_kind_gets_its_own_type_error() -> None:
     (found,) = type_check_policy(policy("/v1/secrets,configmaps", "true", "object.data.a == 1"), TABLE)
     assert found.field_ref == "spec.validations[1].expression"
     maps, secrets = found.warning.split("\n\n")
@@ -101,7 +101,7 @@ def crontabs(**properties: str) -> CustomResourceDefinition:
     )
 
 
-def test_custom_resources_have_the_types_of_their_definition() -> None:
+def test_custom_resources_have_the_types_of_their_crd() -> None:
     expressions = (
         "object.spec.replicas > 1 && object.metadata.labels.a == 'b' && object.kind == 'CronTab'",
         "object.spec.replicas > '1'",

@@ -22,7 +22,7 @@ from kube.apimachinery.serializer import decode, encode
     ],
     ids=["nothing", "spec", "names that Python does not allow"],
 )
-def test_the_body_survives(body):
+def test_the_body_of_a_custom_object_round_trips(body):
     obj = build_custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), body)
     assert non_metadata_fields(obj) == body
     assert to_json_tree(obj) == {

@@ -14,7 +14,7 @@ def typed(tree):
     return decode(CustomResourceDefinition, encode(tree))
 
 
-def test_the_table_of_definitions():
+def test_crds_are_printed_as_a_table():
     tree = definition(name="v2")
     tree["metadata"]["creationTimestamp"] = "2026-01-02T03:04:05Z"
     tree["spec"]["names"]["shortNames"] = ["w", "wd"]

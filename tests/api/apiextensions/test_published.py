@@ -53,7 +53,7 @@ def published(path: str) -> dict:
         ("v2", {"maybe": {}, "any": {"x-kubernetes-preserve-unknown-fields": True}}),
     ],
 )
-def test_the_schema_of_a_definition(path, changes):
+def test_the_schema_of_a_crd_is_published(path, changes):
     found = published(path)
     root = "#/components/schemas/" if path == "v3" else "#/definitions/"
     reference = {"$ref": f"{root}io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"}

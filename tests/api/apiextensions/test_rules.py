@@ -91,7 +91,7 @@ def invalid(rule: str, detail: str) -> str:
         ),
     ],
 )
-def test_rules_of_a_definition(source: str | Json, errors: list[str]) -> None:
+def test_the_cel_rules_of_a_crd_are_validated(source: str | Json, errors: list[str]) -> None:
     field = Field()
     validate_schema(schema_of(object_of(source, a=TEXT, n=NUMBER)), field, has_status=False)
     assert [str(error) for error in field.errors] == [
@@ -173,7 +173,9 @@ REQUIRED = {"rule": "self.n > 1", "reason": "FieldValueRequired", "fieldPath": "
         (object_of("self.f / 2.0 == 0.5", f={"type": "number"}), {"f": 1}, None, []),
     ],
 )  # fmt: skip
-def test_rules_for_objects(spec: Json, new: Json, old: Json | None, errors: list[str]) -> None:
+def test_cel_rules_are_evaluated_against_objects(
+    spec: Json, new: Json, old: Json | None, errors: list[str]
+) -> None:
     validator = RuleValidator.from_schema(schema_of(spec))
     assert validator is not None
     field = Field()

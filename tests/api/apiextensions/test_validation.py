@@ -85,11 +85,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("schema", "value", "expected"), CASES.values(), ids=CASES)
-def test_the_first_error_of_a_value(schema, value, expected):
+def test_validation_reports_the_first_error_of_a_value(schema, value, expected):
     assert next(iter(of_a(schema, value)), None) == expected
 
 
-def test_what_was_wrong_before_may_stay():
+def test_ratcheting_allows_unchanged_invalid_values():
     entries = {"type": "array", "items": {"type": "object", "properties": {"n": TEXT, "v": NUMBER}}}
     assert of_a(NUMBER, "x", "x") == []
     assert of_a(NUMBER, "y", "x") != []

@@ -128,21 +128,21 @@ def there_and_back(hpa):
     return old, convert_api_version(old, v2.HorizontalPodAutoscaler)
 
 
-def test_cpu_has_a_field_of_its_own():
+def test_a_cpu_metric_converts_to_its_own_v1_field():
     old, back = there_and_back(autoscaler(CPU))
     assert old.spec.target_cpu_utilization_percentage == 50
     assert old.metadata.annotations == {"own": "1"}
     assert back == autoscaler(CPU)
 
 
-def test_without_a_metric_it_is_the_cpu():
+def test_the_metric_defaults_to_cpu():
     """As kubectl autoscale writes one for which nothing is asked."""
     hpa = convert_api_version(v1.HorizontalPodAutoscaler(), v2.HorizontalPodAutoscaler)
     assert convert_api_version(hpa, v1.HorizontalPodAutoscaler).spec.target_cpu_utilization_percentage == 80
 
 
 @pytest.mark.parametrize("name", OTHERS)
-def test_other_metrics_are_told_by_an_annotation(name):
+def test_other_metrics_are_kept_in_an_annotation(name):
     hpa = autoscaler(OTHERS[name], CPU)
     old, back = there_and_back(hpa)
     assert set(old.metadata.annotations) == {"own", METRICS}
@@ -151,7 +151,7 @@ def test_other_metrics_are_told_by_an_annotation(name):
     assert back == hpa
 
 
-def test_status_and_behavior_are_told_by_annotations():
+def test_status_and_behavior_are_kept_in_annotations():
     condition = v2.HorizontalPodAutoscalerCondition(type="AbleToScale", status="True", reason="R")
     hpa = autoscaler(CPU, behavior=BEHAVIOUR, current=CURRENT, conditions=(condition,))
     old, back = there_and_back(hpa)
@@ -162,7 +162,7 @@ def test_status_and_behavior_are_told_by_annotations():
     assert back == hpa
 
 
-def test_an_annotation_that_cannot_be_read_says_nothing():
+def test_an_unreadable_annotation_is_ignored():
     old = convert_api_version(autoscaler(CPU), v1.HorizontalPodAutoscaler)
     broken = replace(
         old, metadata=replace(old.metadata, annotations={METRICS: "{", BEHAVIOR: '{"ScaleUp":3}'})
@@ -172,11 +172,11 @@ def test_an_annotation_that_cannot_be_read_says_nothing():
     assert back.spec.behavior is None
 
 
-def test_what_is_one_already_is_left():
+def test_an_object_already_in_the_target_version_is_unchanged():
     hpa = autoscaler()
     assert convert_api_version(hpa, v2.HorizontalPodAutoscaler) is hpa
 
 
-def test_nothing_leads_from_a_pod_to_an_autoscaler():
+def test_a_pod_cannot_be_converted_to_an_autoscaler():
     with pytest.raises(LookupError, match="no conversion from Pod to"):
         convert_api_version(Pod(), v2.HorizontalPodAutoscaler)

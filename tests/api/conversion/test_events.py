@@ -31,7 +31,7 @@ FULL = core_v1.Event(
 
 
 @pytest.mark.parametrize("event", [FULL, core_v1.Event()], ids=["full", "empty"])
-def test_nothing_is_lost(event):
+def test_event_conversion_is_lossless(event):
     new = convert_api_version(event, events_v1.Event)
     assert (new.regarding, new.note, new.deprecated_count) == (
         event.involved_object,

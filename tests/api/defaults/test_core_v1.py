@@ -406,7 +406,7 @@ CASES = {**{f"pod: {name}": ("Pod", *case) for name, case in PODS.items()}, **OT
 
 
 @pytest.mark.parametrize(("kind", "given", "expected"), CASES.values(), ids=CASES)
-def test_defaults(kind, given, expected):
+def test_core_objects_get_their_defaults(kind, given, expected):
     def build(tree):
         return decode(getattr(core_v1, kind), json.dumps(tree).encode())
 
@@ -418,13 +418,13 @@ def test_defaults(kind, given, expected):
     assert msgspec.json.encode(obj) == before
 
 
-def test_a_kind_without_defaults_comes_back_itself():
+def test_a_kind_without_defaults_is_returned_unchanged():
     account = core_v1.ServiceAccount()
     assert get_defaulter(core_v1.ServiceAccount) is None
     assert apply_defaults(account) is account
 
 
-def test_a_type_of_a_group_without_defaults_comes_back_itself():
+def test_a_type_of_a_group_without_defaults_is_returned_unchanged():
     class Foreign:
         pass
 

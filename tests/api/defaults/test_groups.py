@@ -522,7 +522,7 @@ TABLE = {**WORKLOADS, **GROUPS}
 
 
 @pytest.mark.parametrize(("cls", "given", "expected"), TABLE.values(), ids=TABLE)
-def test_defaults(cls, given, expected):
+def test_objects_of_api_groups_get_their_defaults(cls, given, expected):
     obj = apply_defaults(decode(cls, json.dumps(given).encode()))
     wanted = decode(cls, json.dumps(expected).encode())
     assert msgspec.to_builtins(obj) == msgspec.to_builtins(wanted)

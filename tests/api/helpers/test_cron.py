@@ -37,11 +37,11 @@ NEXT = {
 
 
 @pytest.mark.parametrize(("schedule", "after", "due"), NEXT.values(), ids=NEXT)
-def test_next(schedule, after, due):
+def test_a_schedule_yields_its_next_time(schedule, after, due):
     assert parse_cron_schedule(schedule).next(at(after)) == at(due)
 
 
-def test_what_never_comes():
+def test_an_impossible_schedule_has_no_next_time():
     assert parse_cron_schedule("0 0 30 2 *").next(at("2024-01-01T00:00")) is None
 
 
@@ -53,7 +53,7 @@ BERLIN = {
 
 
 @pytest.mark.parametrize(("schedule", "after", "due"), BERLIN.values(), ids=BERLIN)
-def test_daylight_saving(schedule, after, due):
+def test_schedules_handle_daylight_saving_time(schedule, after, due):
     assert parse_cron_schedule(schedule, load_time_zone("Europe/Berlin")).next(at(after)) == at(due)
 
 
@@ -76,7 +76,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize(("schedule", "message"), MALFORMED.values(), ids=MALFORMED)
-def test_malformed(schedule, message):
+def test_a_malformed_schedule_is_rejected(schedule, message):
     with pytest.raises(CronError) as caught:
         parse_cron_schedule(schedule)
     assert str(caught.value) == message

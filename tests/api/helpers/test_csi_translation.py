@@ -54,14 +54,14 @@ def volume(source, labels=None, modes=("ReadWriteMany",), **metadata):
 @pytest.mark.parametrize(
     ("source", "labels", "driver", "handle", "attributes"), VOLUMES.values(), ids=VOLUMES
 )
-def test_volumes(source, labels, driver, handle, attributes):
+def test_in_tree_volumes_are_translated_to_csi(source, labels, driver, handle, attributes):
     found = translate_pv_to_csi(volume(source, labels))
     csi = found.spec.csi
     assert (csi.driver, csi.volume_handle, dict(csi.volume_attributes)) == (driver, handle, attributes)
     assert translate_pv_to_csi(found) is found, "the old source is gone"
 
 
-def test_details():
+def test_translation_keeps_the_details_of_each_volume_type():
     assert translate_pv_to_csi(volume(EBS)).spec.csi.fs_type == "ext4"
     assert translate_pv_to_csi(volume(PD)).spec.access_modes == ("ReadWriteOnce",)
     assert translate_pv_to_csi(volume(PD, modes=("ReadOnlyMany",))).spec.access_modes == ("ReadOnlyMany",)

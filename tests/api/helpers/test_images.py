@@ -22,7 +22,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("image", "expected"), CASES.items(), ids=[name or "empty" for name in CASES])
-def test_parts(image, expected):
+def test_an_image_name_is_parsed_into_its_parts(image, expected):
     assert parse_image_name(image) == expected
 
 
@@ -36,5 +36,5 @@ def test_parts(image, expected):
         ("NGINX", "IfNotPresent"),
     ],
 )
-def test_pull_policy(image, policy):
+def test_the_default_pull_policy_follows_the_image_tag(image, policy):
     assert default_pull_policy(image) == policy

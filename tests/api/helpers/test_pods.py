@@ -21,7 +21,7 @@ def ready(status="True", since=T0):
     return PodCondition(type="Ready", status=status, last_transition_time=since)
 
 
-def test_a_new_condition_starts_now():
+def test_a_new_condition_gets_the_current_transition_time():
     status = pods.with_condition(PodStatus(), PodCondition(type="Ready", status="False"), T0)
     assert status.conditions == (ready("False"),)
 
@@ -55,7 +55,7 @@ def test_the_same_condition_changes_nothing():
     ],
     ids=["no condition", "not ready", "at once", "too early", "in time", "since never"],
 )
-def test_availability(conditions, seconds, after, available):
+def test_pod_availability_respects_min_ready_seconds(conditions, seconds, after, available):
     pod = Pod(status=PodStatus(conditions=conditions))
     assert pods.is_pod_available(pod, seconds, to_seconds(T0) + after) is available
     assert pods.is_pod_ready(pod) is any(each.status == "True" for each in conditions)
@@ -70,7 +70,7 @@ def test_availability(conditions, seconds, after, available):
         ("Failed", True, True, False, False),
     ],
 )
-def test_ends(phase, deleted, terminal, terminating, active):
+def test_a_pod_is_terminal_terminating_or_active(phase, deleted, terminal, terminating, active):
     meta = ObjectMeta(deletion_timestamp=T0 if deleted else None)
     pod = Pod(metadata=meta, status=PodStatus(phase=phase))
     assert pods.is_pod_terminal(pod) is terminal
@@ -93,12 +93,12 @@ def test_ends(phase, deleted, terminal, terminating, active):
         ("1.5", None),
     ],
 )
-def test_deletion_cost(text, cost):
+def test_the_deletion_cost_is_read_from_its_annotation(text, cost):
     annotations = {} if text is None else {pods.DELETION_COST_ANNOTATION: text}
     assert pods.deletion_cost(annotations) == cost
 
 
-def test_ports():
+def test_container_ports_are_found_by_name_and_protocol():
     named = ContainerPort(name="http", container_port=8080, protocol="TCP", host_port=80)
     pod = Pod(
         spec=PodSpec(
@@ -128,7 +128,7 @@ def test_containers_are_visited_as_upstream_does():
     ]
 
 
-def test_when_a_pod_became_ready():
+def test_the_time_at_which_a_pod_became_ready_is_found():
     assert pods.pod_ready_since(Pod(status=PodStatus(conditions=(ready(),)))) == T0
     assert pods.pod_ready_since(Pod(status=PodStatus(conditions=(ready("False"),)))) is None
     assert pods.is_phase_terminal("Failed")

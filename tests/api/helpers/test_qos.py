@@ -48,11 +48,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("subject", "expected"), CASES.values(), ids=CASES)
-def test_class(subject, expected):
+def test_the_qos_class_follows_requests_and_limits(subject, expected):
     assert compute_pod_qos(subject.spec) == expected
 
 
-def test_the_recorded_class_stands():
+def test_the_qos_class_in_the_status_takes_precedence():
     assert get_pod_qos_class(Pod(status=PodStatus(qos_class="Guaranteed"))) == "Guaranteed"
 
 
@@ -62,7 +62,7 @@ requirements = st.fixed_dictionaries({"limits": resource_list, "requests": resou
 
 
 @given(st.lists(requirements, min_size=1, max_size=3))
-def test_best_effort_asks_for_nothing_and_guaranteed_for_all_it_may_use(resources):
+def test_best_effort_has_no_requests_and_guaranteed_requests_its_limits(resources):
     found = compute_pod_qos(pod(*resources).spec)
     amounts = [
         each[part].get(name, "0")

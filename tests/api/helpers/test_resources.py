@@ -67,11 +67,11 @@ REQUESTS = {
 
 
 @pytest.mark.parametrize(("spec", "expected"), REQUESTS.values(), ids=REQUESTS)
-def test_requests(spec, expected):
+def test_pod_requests_are_summed_over_containers(spec, expected):
     assert to_quantities(pod_requests(pod({"spec": spec}))) == expected
 
 
-def test_what_is_not_requested_can_have_a_stand_in():
+def test_a_missing_request_can_have_a_default():
     spec = {"containers": [container("1"), container()]}
     assert to_quantities(pod_requests(pod({"spec": spec}), non_missing={"cpu": 10**8})) == {"cpu": "1100m"}
 
@@ -96,7 +96,7 @@ RESIZES = {
 
 
 @pytest.mark.parametrize(("asked", "reported", "counted"), RESIZES.values(), ids=RESIZES)
-def test_a_resize_under_way_counts_at_its_larger_side(asked, reported, counted):
+def test_a_resize_in_progress_counts_with_the_larger_value(asked, reported, counted):
     tree = {"spec": {"containers": [container(asked)]}, "status": reported}
     assert to_quantities(pod_requests(pod(tree), use_status=True)) == {"cpu": counted}
     assert to_quantities(pod_requests(pod(tree))) == {"cpu": asked}
@@ -117,7 +117,7 @@ LIMITS = {
 
 
 @pytest.mark.parametrize(("spec", "expected"), LIMITS.values(), ids=LIMITS)
-def test_limits(spec, expected):
+def test_pod_limits_are_summed_over_containers(spec, expected):
     assert to_quantities(pod_limits(pod({"spec": spec}))) == expected
 
 
@@ -158,7 +158,7 @@ def test_claims_of_node_resources_are_added():
         ("example.com/a b", False, False, False, False),
     ],
 )
-def test_names(name, native, extended, integer, overcommit):
+def test_resource_names_are_classified(name, native, extended, integer, overcommit):
     assert names.is_native_resource(name) is native
     assert names.is_extended_resource_name(name) is extended
     assert names.is_integer_resource(name) is integer
@@ -175,5 +175,5 @@ def test_names(name, native, extended, integer, overcommit):
         ("hugepages-500m", "1", False),
     ],
 )
-def test_pages(name, quantity, whole):
+def test_huge_page_quantities_must_be_whole_pages(name, quantity, whole):
     assert names.is_whole_number_of_huge_pages(name, quantity) is whole

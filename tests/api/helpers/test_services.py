@@ -21,7 +21,7 @@ from kube.api.types.core_v1 import Service, ServiceSpec
         ({"type": "ExternalName"}, False, False, False),
     ],
 )
-def test_what_a_service_is(spec, headless, external, health):
+def test_service_predicates_classify_a_service(spec, headless, external, health):
     service = Service(spec=ServiceSpec(**spec))
     assert services.is_headless(service) is headless
     assert services.is_externally_accessible(service) is external

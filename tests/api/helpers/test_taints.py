@@ -23,7 +23,7 @@ TAINT = Taint(key="gpu", value="5", effect="NoSchedule")
         (Toleration(key="gpu", operator="Is", value="5"), False),
     ],
 )
-def test_tolerates(toleration, tolerated):
+def test_tolerations_match_taints(toleration, tolerated):
     assert taints.tolerates(toleration, TAINT) is tolerated
 
 

@@ -104,7 +104,7 @@ def test_every_description_is_upstreams() -> None:
     assert compared > 2500
 
 
-def test_references_lead_somewhere() -> None:
+def test_every_reference_resolves() -> None:
     for v3, root in ((True, "#/components/schemas/"), (False, "#/definitions/")):
         definitions = built(v3=v3)
 

@@ -58,7 +58,7 @@ class TestV3:
             assert make is not None
             assert entry == {"serverRelativeURL": f"/openapi/v3/{path}?hash={make().etag}"}
 
-    def test_a_document(self, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_a_v3_document_has_its_paths_and_schemas(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = v3(openapi, "apis/apps/v1")
         assert document["openapi"] == "3.0.0"
         assert document["info"] == {"title": "Kubernetes", "version": "v1.37.0"}
@@ -89,7 +89,7 @@ class TestV3:
             used = set(references(document))
             assert used == schemas, path
 
-    def test_documents_are_kept(self, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_documents_are_cached(self, openapi: OpenAPIDocumentBuilder) -> None:
         assert openapi.get_v3_document_builder("api/v1")() is openapi.get_v3_document_builder("api/v1")()
 
 
@@ -105,7 +105,9 @@ def references(tree: Any) -> Iterator[str]:
 
 
 class TestCustomResources:
-    def test_appear_and_disappear(self, table: ResourceTable, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_custom_resources_appear_in_and_disappear_from_the_documents(
+        self, table: ResourceTable, openapi: OpenAPIDocumentBuilder
+    ) -> None:
         before = openapi.v2_json()
         kept = openapi.get_v3_document_builder("api/v1")()
         table.add(widget())
@@ -120,7 +122,7 @@ class TestCustomResources:
         assert openapi.get_v3_document_builder("apis/example.com/v1") is None
         assert openapi.v2_json().etag == before.etag
 
-    def test_publish_their_schema(self, table: ResourceTable) -> None:
+    def test_custom_resources_publish_their_schema(self, table: ResourceTable) -> None:
         openapi = OpenAPIDocumentBuilder(table, LATEST, texts=lambda: NO_TEXTS)
         table.add(widget())
         definitions = json.loads(openapi.v2_json().body)["definitions"]
@@ -139,7 +141,7 @@ def test_descriptions_are_there_when_installed(table: ResourceTable) -> None:
 
 
 class TestV2:
-    def test_the_document(self, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_the_v2_document_has_its_paths_and_definitions(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = json.loads(openapi.v2_json().body)
         assert document["swagger"] == "2.0"
         patch = document["paths"]["/api/v1/namespaces/{namespace}/pods/{name}"]["patch"]
@@ -147,7 +149,7 @@ class TestV2:
         assert patch["parameters"][0]["schema"]["$ref"].endswith(".Patch")
         assert set(references(document)) == {f"#/definitions/{name}" for name in document["definitions"]}
 
-    def test_protobuf_says_what_json_says(self, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_the_protobuf_document_equals_the_json_one(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = json.loads(openapi.v2_json().body)
         decoded = Decoder(openapi.get_v2_protobuf_document().body)
         assert decoded.text(1) == "2.0"

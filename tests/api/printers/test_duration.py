@@ -41,12 +41,12 @@ CASES = [
 
 
 @pytest.mark.parametrize(("seconds", "text"), CASES, ids=[text + str(seconds) for seconds, text in CASES])
-def test_human(seconds: float, text: str) -> None:
+def test_durations_are_formatted_like_kubectl(seconds: float, text: str) -> None:
     assert human_duration(seconds) == text
 
 
 @given(st.integers(min_value=0, max_value=20 * YEAR))
-def test_never_more_than_it_is_and_never_a_tenth_less(seconds: int) -> None:
+def test_a_formatted_duration_is_rounded_down_by_less_than_a_tenth(seconds: int) -> None:
     units = {"s": 1, "m": MINUTE, "h": HOUR, "d": DAY, "y": YEAR}
     shown, number = 0, ""
     for character in human_duration(seconds):

@@ -558,5 +558,5 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
 
 
 @pytest.mark.parametrize(("found", "expected"), CASES.values(), ids=CASES.keys())
-def test_cells(found: tuple[object, ...], expected: tuple[object, ...]) -> None:
+def test_each_kind_prints_the_expected_cells(found: tuple[object, ...], expected: tuple[object, ...]) -> None:
     assert found == expected

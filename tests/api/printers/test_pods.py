@@ -264,7 +264,7 @@ CASES: dict[str, tuple[Pod, tuple[str, str, str]]] = {
 
 
 @pytest.mark.parametrize(("obj", "expected"), CASES.values(), ids=CASES.keys())
-def test_ready_status_restarts(obj: Pod, expected: tuple[str, str, str]) -> None:
+def test_a_pod_row_shows_ready_status_and_restarts(obj: Pod, expected: tuple[str, str, str]) -> None:
     assert shown(obj) == expected
 
 

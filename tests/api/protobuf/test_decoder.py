@@ -132,7 +132,7 @@ POD = {
 }  # fmt: skip
 
 
-def test_a_pod():
+def test_a_pod_is_decoded():
     raw = message("core/v1", "Pod", POD)
     assert decode(Pod, to_json(envelope("v1", "Pod", raw))) == decode(
         Pod, json.dumps(POD, separators=(",", ":")).encode()
@@ -174,7 +174,7 @@ def test_packed_numbers():
     ] == [1, 2**40]
 
 
-def test_what_kubectl_sends():
+def test_protobuf_bodies_from_kubectl_are_decoded():
     found = json.loads(to_json(KUBECTL_WHOAMI))
     assert (found["kind"], found["apiVersion"]) == ("SelfSubjectReview", "authentication.k8s.io/v1")
     assert found["status"] == {"userInfo": {"username": "", "uid": ""}}
@@ -220,7 +220,7 @@ def nested(depth):
         (nested(200), "exceeded max depth"),
     ],
 )
-def test_what_is_no_object_is_said(data, message):
+def test_input_that_is_not_an_object_is_reported(data, message):
     with pytest.raises(DecodeError, match=message):
         to_json(data)
 

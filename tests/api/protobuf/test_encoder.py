@@ -58,7 +58,7 @@ def assert_same(data, obj):
 
 
 @pytest.mark.parametrize("obj", OBJECTS, ids=lambda obj: obj["kind"])
-def test_an_object_comes_back(obj):
+def test_an_object_round_trips(obj):
     assert_same(protobuf_to_json(json_to_protobuf(json.dumps(obj).encode())), obj)
 
 
@@ -86,7 +86,7 @@ def test_a_message_between_prefix_and_suffix_is_a_watch_frame(size):
     assert before + message + after == encode_watch_event("ADDED", wrap_in_envelope("v1", "Pod", message))
 
 
-def test_fields_and_map_entries_come_back_at_the_limits_of_their_length_prefixes():
+def test_fields_and_map_entries_round_trip_at_the_limits_of_their_length_prefixes():
     for length in (*range(120, 130), 4095, 4096, 16_384):
         ENCODERS.clear()  # an encoder changes at its first long field
         text = "x" * length
@@ -105,7 +105,7 @@ def test_verbs_are_a_message():
 
 @pytest.mark.parametrize("ensure_ascii", [True, False])
 @given(text=st.text(max_size=5), repeats=st.sampled_from([1, 200, 5000]))
-def test_any_text_comes_back(ensure_ascii, text, repeats):
+def test_any_string_round_trips(ensure_ascii, text, repeats):
     metadata = {"name": text * repeats, "labels": {text: text}}
     obj = {
         "kind": "ControllerRevision",
@@ -143,7 +143,7 @@ def filled(package, name, samples, outer=()):
 
 
 @pytest.mark.parametrize("samples", [SAMPLES, SAMPLES | ZEROS], ids=["values", "zeros"])
-def test_every_field_of_every_served_kind_comes_back(samples):
+def test_every_field_of_every_served_kind_round_trips(samples):
     kinds = {
         (each.api_version, each.kind)
         for each in build_builtin_resource_table()

@@ -79,7 +79,9 @@ SHRINKING = {
     ],
     ids=["whole bytes", "the allocated size", "devices by class", "a pod that shrinks", "devices of a pod"],
 )
-def test_an_object_uses(group: str, plural: str, tree: Any, expected: dict[str, str]) -> None:
+def test_the_quota_usage_of_an_object_is_computed(
+    group: str, plural: str, tree: Any, expected: dict[str, str]
+) -> None:
     row = build_builtin_resource_table().get(group, "v1", plural)
     assert row is not None
     obj = decode(row.type, msgspec.json.encode(tree))
@@ -104,7 +106,7 @@ def test_the_usage_has_the_suffixes_of_the_first_container(size: str, others: st
     )["memory"] == add(Quantity(size), Quantity(others))
 
 
-def test_a_pod_whose_end_is_overdue_uses_nothing() -> None:
+def test_a_pod_past_its_deletion_grace_period_uses_no_quota() -> None:
     row = build_builtin_resource_table().get("", "v1", "pods")
     assert row is not None
     metadata = {"deletionTimestamp": "1970-01-01T00:01:40Z", "deletionGracePeriodSeconds": 30}

@@ -104,7 +104,7 @@ def zero_value(field: Field) -> Any:
 
 
 @pytest.mark.parametrize(("package", "name"), KINDS)
-def test_nothing_is_lost(package: str, name: str) -> None:
+def test_every_type_round_trips_losslessly(package: str, name: str) -> None:
     chance = random.Random(f"{package}.{name}")
     for _ in range(3):
         value = object_of(package, name, chance)

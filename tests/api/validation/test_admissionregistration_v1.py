@@ -142,17 +142,17 @@ WEBHOOKS = {
 
 @pytest.mark.parametrize("cls", [ValidatingWebhookConfiguration, MutatingWebhookConfiguration])
 @pytest.mark.parametrize(("changes", "expected"), WEBHOOKS.values(), ids=WEBHOOKS)
-def test_webhooks(cls, changes, expected, faults, update_faults):
+def test_webhook_configurations_are_validated(cls, changes, expected, faults, update_faults):
     assert faults(cls, HOOKS, changes) == expected
     assert update_faults(cls, HOOKS, {}, changes) == expected
 
 
-def test_reinvocation(faults):
+def test_the_reinvocation_policy_is_validated(faults):
     expected = [f'{H}.reinvocationPolicy: Unsupported value: "Once": supported values: "IfNeeded", "Never"']
     assert faults(MutatingWebhookConfiguration, HOOKS, {"webhooks.0.reinvocationPolicy": "Once"}) == expected
 
 
-def test_what_is_stored_may_stay(update_faults):
+def test_already_stored_invalid_values_are_allowed_on_update(update_faults):
     before = {
         "webhooks.0.sideEffects": "Some",
         "webhooks.0.admissionReviewVersions": ["v2"],
@@ -270,7 +270,7 @@ POLICIES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), POLICIES.values(), ids=POLICIES)
-def test_policies(changes, expected, faults, update_faults):
+def test_admission_policies_are_validated(changes, expected, faults, update_faults):
     assert faults(ValidatingAdmissionPolicy, POLICY, changes) == expected
     assert update_faults(ValidatingAdmissionPolicy, POLICY, {}, changes) == expected
 
@@ -316,6 +316,6 @@ BINDINGS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), BINDINGS.values(), ids=BINDINGS)
-def test_bindings(changes, expected, faults, update_faults):
+def test_policy_bindings_are_validated(changes, expected, faults, update_faults):
     assert faults(ValidatingAdmissionPolicyBinding, BINDING, changes) == expected
     assert update_faults(ValidatingAdmissionPolicyBinding, BINDING, {}, changes) == expected

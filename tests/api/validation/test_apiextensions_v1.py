@@ -151,7 +151,7 @@ DEFINITIONS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), DEFINITIONS.values(), ids=DEFINITIONS)
-def test_definitions(changes, expected, faults):
+def test_crds_are_validated(changes, expected, faults):
     assert faults(CustomResourceDefinition, DEFINITION, changes) == expected
 
 
@@ -185,7 +185,7 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), UPDATES.values(), ids=UPDATES)
-def test_updates(before, after, expected, update_faults):
+def test_crd_updates_are_validated(before, after, expected, update_faults):
     assert update_faults(CustomResourceDefinition, DEFINITION, before, after) == expected
 
 

@@ -84,7 +84,7 @@ MALFORMED["ReplicaSet"] = MALFORMED["Deployment"]
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("case", TEMPLATE_FAULTS)
-def test_templates(kind, case, faults):
+def test_pod_templates_of_workloads_are_validated(kind, case, faults):
     changes, expected = TEMPLATE_FAULTS[case]
     if case == "malformed selector" and kind in MALFORMED:
         expected = [*expected, MALFORMED[kind]]
@@ -95,7 +95,7 @@ def test_templates(kind, case, faults):
     ("kind", "named"),
     [("Deployment", "ReplicaSet"), ("ReplicaSet",) * 2, ("StatefulSet",) * 2, ("DaemonSet",) * 2],
 )
-def test_pods_of_endless_workloads_have_no_deadline(kind, named, faults):
+def test_pods_of_long_running_workloads_may_not_have_an_active_deadline(kind, named, faults):
     changes = {"spec.template.spec.activeDeadlineSeconds": 5}
     assert faults(KINDS[kind], WORKLOAD, changes) == [DEADLINE.format(named)]
 
@@ -122,7 +122,7 @@ def test_a_selector_is_required(kind, expected, faults):
         ("DaemonSet", "daemonset"),
     ],
 )
-def test_a_selector_selects_by_something(kind, named, faults):
+def test_an_empty_selector_is_rejected(kind, named, faults):
     expected = [f"spec.selector: Invalid value: {{}}: empty selector is invalid for {named}"]
     assert faults(KINDS[kind], WORKLOAD, {"spec.selector": {}}) == expected
 
@@ -131,7 +131,7 @@ def test_a_selector_selects_by_something(kind, named, faults):
     ("kind", "expected"),
     [(Deployment, SUBDOMAIN), (ReplicaSet, SUBDOMAIN), (StatefulSet, LABEL), (DaemonSet, SUBDOMAIN)],
 )
-def test_names(kind, expected, faults):
+def test_workload_names_are_validated(kind, expected, faults):
     assert faults(kind, WORKLOAD, {"metadata.name": "A"}) == [
         f'metadata.name: Invalid value: "A": {expected}'
     ]
@@ -192,7 +192,7 @@ DEPLOYMENTS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), DEPLOYMENTS.values(), ids=DEPLOYMENTS)
-def test_deployments(changes, expected, faults):
+def test_deployments_are_validated(changes, expected, faults):
     assert faults(Deployment, WORKLOAD, changes) == expected
 
 
@@ -269,7 +269,7 @@ STATEFUL_SETS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), STATEFUL_SETS.values(), ids=STATEFUL_SETS)
-def test_stateful_sets(changes, expected, faults):
+def test_stateful_sets_are_validated(changes, expected, faults):
     assert faults(StatefulSet, WORKLOAD, changes) == expected
 
 
@@ -335,7 +335,7 @@ DAEMON_SETS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), DAEMON_SETS.values(), ids=DAEMON_SETS)
-def test_daemon_sets(changes, expected, faults):
+def test_daemon_sets_are_validated(changes, expected, faults):
     assert faults(DaemonSet, WORKLOAD, changes) == expected
 
 
@@ -380,7 +380,7 @@ STATUSES = {
 
 
 @pytest.mark.parametrize(("kind", "before", "after", "expected"), STATUSES.values(), ids=STATUSES)
-def test_statuses(kind, before, after, expected, update_faults):
+def test_workload_statuses_are_validated(kind, before, after, expected, update_faults):
     assert update_faults(kind, WORKLOAD, before, after, "status") == expected
 
 

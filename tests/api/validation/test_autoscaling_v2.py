@@ -156,12 +156,12 @@ AUTOSCALERS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), AUTOSCALERS.values(), ids=AUTOSCALERS)
-def test_autoscalers(changes, expected, faults, update_faults):
+def test_autoscalers_are_validated(changes, expected, faults, update_faults):
     assert faults(HorizontalPodAutoscaler, HPA, changes) == expected
     assert update_faults(HorizontalPodAutoscaler, HPA, {}, changes) == expected
 
 
-def test_status(update_faults):
+def test_the_autoscaler_status_is_validated(update_faults):
     after = {"status": {"currentReplicas": -1, "desiredReplicas": -1}}
     assert update_faults(HorizontalPodAutoscaler, HPA, {}, after, "status") == [
         "status.currentReplicas: Invalid value: -1: must be greater than or equal to 0",
@@ -194,7 +194,7 @@ def described(api_version):
         (described("a/b/c"), described("d/e/f"), []),
     ],
 )
-def test_versions_of_what_an_autoscaler_refers_to(old, new, expected, faults, update_faults):
+def test_api_versions_in_autoscaler_references_are_validated(old, new, expected, faults, update_faults):
     at = f"{DESCRIBED}.apiVersion" if "spec.metrics" in new else f"{TARGET}.apiVersion"
     expected = [f"{at}: Invalid value: {fault}" for fault in expected]
     assert update_faults(HorizontalPodAutoscaler, HPA, old, new) == expected

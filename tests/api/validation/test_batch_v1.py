@@ -257,7 +257,7 @@ JOBS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), JOBS.values(), ids=JOBS)
-def test_jobs(changes, expected, faults):
+def test_jobs_are_validated(changes, expected, faults):
     if "metadata.name" in changes:
         changes = {**changes, "spec.template.metadata.labels": GENERATED}
     assert faults(Job, JOB, changes) == expected
@@ -513,7 +513,7 @@ CRON_JOBS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CRON_JOBS.values(), ids=CRON_JOBS)
-def test_cron_jobs(changes, expected, faults):
+def test_cron_jobs_are_validated(changes, expected, faults):
     assert faults(CronJob, CRON_JOB, changes) == expected
 
 

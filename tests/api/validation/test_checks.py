@@ -35,7 +35,7 @@ NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
         ("::ffff:10.0.0.1", "must not be an IPv4-mapped IPv6 address"),
     ],
 )
-def test_ip(text, complaint):
+def test_ip_addresses_are_validated(text, complaint):
     assert ip_validation_errors(text) == ((complaint,) if complaint else ())
 
 
@@ -54,7 +54,7 @@ def test_ip(text, complaint):
         ("::ffff:10.0.0.0/104", "must not have an IPv4-mapped IPv6 address"),
     ],
 )
-def test_cidr(text, complaint):
+def test_cidrs_are_validated(text, complaint):
     assert cidr_errors(text) == ((complaint,) if complaint else ())
 
 

@@ -85,7 +85,7 @@ def assert_starts(errors, expected):
 
 
 @pytest.mark.parametrize(("changes", "expected"), NODES.values(), ids=NODES)
-def test_node(faults, changes, expected):
+def test_a_node_is_validated(faults, changes, expected):
     assert_starts(faults(Node, NODE, changes), expected)
 
 
@@ -237,7 +237,7 @@ SUBSETS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), SUBSETS.values(), ids=SUBSETS)
-def test_endpoints(faults, update_faults, changes, expected):
+def test_endpoints_are_validated(faults, update_faults, changes, expected):
     assert_starts(faults(Endpoints, ENDPOINTS, changes), expected)
     assert_starts(update_faults(Endpoints, ENDPOINTS, {}, changes), expected)
 

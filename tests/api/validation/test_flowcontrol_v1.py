@@ -160,7 +160,7 @@ def test_priority_levels(changes, expected, faults):
 
 
 @pytest.mark.parametrize(("cls", "tree"), [(FlowSchema, SCHEMA), (PriorityLevelConfiguration, LEVEL)])
-def test_conditions(cls, tree, update_faults):
+def test_flow_control_conditions_are_validated(cls, tree, update_faults):
     after = {"status": {"conditions": [{"type": "A"}, {"type": "A"}, {"type": ""}]}}
     assert update_faults(cls, tree, {}, after, "status") == [
         'status.conditions[1].type: Duplicate value: "A"',

@@ -113,7 +113,7 @@ def build(tree):
 @pytest.mark.long
 @given(pods())
 @settings(max_examples=60, deadline=None)
-def test_a_sound_pod_has_no_errors(tree):
+def test_a_valid_pod_has_no_errors(tree):
     assert [str(error) for error in validate(apply_defaults(build(tree)))] == []
 
 
@@ -150,7 +150,7 @@ scrambled = st.recursive(
 @pytest.mark.long
 @given(pods(), st.data())
 @settings(max_examples=80, deadline=None)
-def test_whatever_decodes_is_judged_without_raising(tree, data):
+def test_validation_never_raises_for_a_decodable_pod(tree, data):
     """Values anywhere in a pod are replaced; what still decodes must be defaulted and judged."""
     for _ in range(data.draw(st.integers(1, 4))):
         node = tree["spec"]

@@ -295,7 +295,7 @@ OBJECTS = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "changes", "expected"), OBJECTS.values(), ids=OBJECTS)
-def test_objects(cls, tree, changes, expected, faults):
+def test_new_objects_of_each_group_are_validated(cls, tree, changes, expected, faults):
     assert faults(cls, tree, changes) == expected
 
 
@@ -358,5 +358,5 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "after", "subresource", "expected"), UPDATES.values(), ids=UPDATES)
-def test_updates(cls, tree, after, subresource, expected, update_faults):
+def test_updates_of_each_group_are_validated(cls, tree, after, subresource, expected, update_faults):
     assert update_faults(cls, tree, {}, after, subresource) == expected

@@ -95,7 +95,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("schema", "expected"), CASES.values(), ids=CASES)
-def test_schemas(schema, expected, faults):
+def test_json_schemas_are_validated(schema, expected, faults):
     names = {"plural": "widgets", "kind": "Widget"}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
     whole = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": [version]}

@@ -63,7 +63,7 @@ OPERATIONS = 'Unsupported value: "DELETE": supported values: "*", "CONNECT", "CR
         ),
     ],
 )
-def test_policies(changes, expected, faults, update_faults):
+def test_mutating_policies_are_validated(changes, expected, faults, update_faults):
     assert faults(MutatingAdmissionPolicy, POLICY, changes) == expected
     assert update_faults(MutatingAdmissionPolicy, POLICY, {}, changes) == expected
 
@@ -80,6 +80,6 @@ def test_policies(changes, expected, faults, update_faults):
         ({"spec.matchResources": DELETE}, [f"spec.matchResources.resourceRules.operations: {OPERATIONS}"]),
     ],
 )
-def test_bindings(changes, expected, faults, update_faults):
+def test_mutating_policy_bindings_are_validated(changes, expected, faults, update_faults):
     assert faults(MutatingAdmissionPolicyBinding, BINDING, changes) == expected
     assert update_faults(MutatingAdmissionPolicyBinding, BINDING, {}, changes) == expected

@@ -122,7 +122,7 @@ INGRESSES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), INGRESSES.values(), ids=INGRESSES)
-def test_ingresses(changes, expected, faults):
+def test_ingresses_are_validated(changes, expected, faults):
     assert faults(Ingress, INGRESS, changes) == expected
 
 

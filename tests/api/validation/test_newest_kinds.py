@@ -61,7 +61,7 @@ def test_an_issued_certificate_has_well_formed_names(update_faults):
     assert [each.split('"')[1] for each in found] == ["a..b", ".a", "", "a"]
 
 
-def test_a_migration_names_a_resource_for_good(faults, update_faults):
+def test_the_resource_of_a_migration_is_immutable(faults, update_faults):
     found = faults(
         StorageVersionMigration, MIGRATION, {"spec.resource": {"resource": "Pod", "group": "a/v1"}}
     )

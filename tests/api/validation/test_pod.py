@@ -374,11 +374,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CASES.values(), ids=CASES)
-def test_create(build, changes, expected):
+def test_a_new_pod_is_validated(build, changes, expected):
     assert [str(error) for error in validate(build(Pod, POD, changes))] == expected
 
 
-def test_a_sound_pod_has_no_errors(build):
+def test_a_valid_pod_has_no_errors(build):
     assert validate(build(Pod, POD)) == []
 
 
@@ -421,7 +421,7 @@ TEMPLATE_CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), TEMPLATE_CASES.values(), ids=TEMPLATE_CASES)
-def test_template(build, changes, expected):
+def test_a_pod_template_is_validated(build, changes, expected):
     errors = [str(error) for error in validate(build(PodTemplate, TEMPLATE, changes))]
     assert len(errors) == len(expected)
     assert all(error.startswith(start) for error, start in zip(errors, expected, strict=True))
@@ -442,7 +442,7 @@ def test_template(build, changes, expected):
     ],
     ids=["node", "no kind", "neither"],
 )
-def test_binding(build, target, expected):
+def test_a_binding_is_validated(build, target, expected):
     binding = build(Binding, {"metadata": {"name": "p"}, "target": target})
     assert [str(error) for error in validate(binding)] == expected
 

@@ -238,7 +238,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CASES.values(), ids=CASES)
-def test_create(faults, changes, expected):
+def test_security_contexts_are_validated_on_create(faults, changes, expected):
     errors = faults(Pod, POD, changes)
     for error, start in zip(errors, expected, strict=False):
         assert error.startswith(start)

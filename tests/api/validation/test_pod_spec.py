@@ -420,5 +420,5 @@ SPEC_CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), SPEC_CASES.values(), ids=SPEC_CASES)
-def test_create(build, changes, expected):
+def test_the_pod_spec_is_validated_on_create(build, changes, expected):
     assert [str(error) for error in validate(build(Pod, POD, changes))] == expected

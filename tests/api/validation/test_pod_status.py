@@ -140,7 +140,7 @@ STATUSES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), STATUSES.values(), ids=STATUSES)
-def test_status(build, changes, expected):
+def test_the_pod_status_is_validated(build, changes, expected):
     same = {key: value for key, value in changes.items() if key.startswith("spec")}
     errors = validate_update(build(Pod, POD, changes), build(Pod, POD, same), "status")
     assert [str(error) for error in errors] == expected
@@ -272,7 +272,7 @@ SIDECARS = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), SIDECARS.values(), ids=SIDECARS)
-def test_resize(update_faults, before, after, expected):
+def test_a_resize_is_validated(update_faults, before, after, expected):
     assert update_faults(Pod, POD, before, after, "resize") == expected
 
 

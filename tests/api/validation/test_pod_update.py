@@ -145,11 +145,11 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), UPDATES.values(), ids=UPDATES)
-def test_update(build, before, after, expected):
+def test_a_pod_update_is_validated(build, before, after, expected):
     assert texts(validate_update(build(Pod, POD, after), build(Pod, POD, before))) == expected
 
 
-def test_what_may_not_change_is_shown(build):
+def test_a_forbidden_update_shows_the_changed_fields(build):
     (error,) = validate_update(
         build(Pod, POD, {"spec.hostname": "h", "spec.containers.0.command": ["sh"]}), build(Pod, POD)
     )
@@ -165,7 +165,7 @@ def test_what_may_not_change_is_shown(build):
     ]
 
 
-def test_quantities_may_be_spelled_otherwise(build):
+def test_an_equal_quantity_in_another_notation_is_no_change(build):
     limits = "spec.containers.0.resources"
     old = build(Pod, POD, {limits: {"limits": {"memory": "1Ki"}}})
     assert validate_update(build(Pod, POD, {limits: {"limits": {"memory": "1024"}}}), old) == []
@@ -385,6 +385,6 @@ RESIZES = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), RESIZES.values(), ids=RESIZES)
-def test_resize(build, before, after, expected):
+def test_a_pod_resize_is_validated(build, before, after, expected):
     errors = validate_update(build(Pod, POD, after), build(Pod, POD, before), "resize")
     assert texts(errors) == expected

@@ -206,5 +206,5 @@ VOLUME_CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), VOLUME_CASES.values(), ids=VOLUME_CASES)
-def test_create(build, changes, expected):
+def test_pod_volumes_are_validated_on_create(build, changes, expected):
     assert [str(error) for error in validate(build(Pod, POD, changes))] == expected

@@ -44,7 +44,7 @@ CLAIMS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CLAIMS.values(), ids=CLAIMS)
-def test_claims(changes, expected, faults):
+def test_resource_claims_are_validated(changes, expected, faults):
     assert faults(ResourceClaim, CLAIM, changes) == expected
 
 
@@ -62,7 +62,7 @@ def test_claims(changes, expected, faults):
     ],
     ids=["capacity", "bind", "unknown field", "number", "expensive"],
 )
-def test_selectors(expression, fault, faults):
+def test_device_selectors_are_validated(expression, fault, faults):
     selectors = {"spec": {"selectors": [{"cel": {"expression": expression}}]}}
     found = faults(DeviceClass, {"metadata": {"name": "gpu"}, **selectors}, {})
     assert fault in found[0] if fault else found == []
@@ -179,5 +179,5 @@ SLICES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), SLICES.values(), ids=SLICES)
-def test_slices(changes, expected, faults):
+def test_resource_slices_are_validated(changes, expected, faults):
     assert faults(ResourceSlice, SLICE, changes) == expected

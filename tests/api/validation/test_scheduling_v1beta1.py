@@ -108,7 +108,7 @@ NEW = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "changes", "expected"), NEW.values(), ids=NEW)
-def test_new_objects(cls, tree, changes, expected, faults):
+def test_new_scheduling_objects_are_validated(cls, tree, changes, expected, faults):
     assert faults(cls, tree, changes) == expected
 
 
@@ -150,5 +150,5 @@ CHANGES = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "after", "expected"), CHANGES.values(), ids=CHANGES)
-def test_changes(cls, tree, after, expected, update_faults):
+def test_updates_of_scheduling_objects_are_validated(cls, tree, after, expected, update_faults):
     assert update_faults(cls, tree, {}, after) == expected

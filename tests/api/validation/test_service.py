@@ -258,7 +258,7 @@ def assert_starts(errors, expected):
 
 
 @pytest.mark.parametrize(("changes", "expected"), CASES.values(), ids=CASES)
-def test_create(faults, changes, expected):
+def test_a_new_service_is_validated(faults, changes, expected):
     assert_starts(faults(Service, SERVICE, changes), expected)
 
 
@@ -335,7 +335,7 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), UPDATES.values(), ids=UPDATES)
-def test_update(update_faults, before, after, expected):
+def test_a_service_update_is_validated(update_faults, before, after, expected):
     assert_starts(update_faults(Service, SERVICE, before, after), expected)
 
 

@@ -26,11 +26,11 @@ C = "spec.cidrs"
         ({f"{P}.namespace": "a/b"}, [f"{P}.namespace: Invalid value: \"a/b\": may not contain '/'"]),
     ],
 )
-def test_addresses(changes, expected, faults):
+def test_ip_address_objects_are_validated(changes, expected, faults):
     assert faults(IPAddress, ADDRESS, changes) == expected
 
 
-def test_an_address_stays_with_its_owner(update_faults):
+def test_the_parent_of_an_ip_address_is_immutable(update_faults):
     assert update_faults(IPAddress, ADDRESS, {}, {}) == []
     (fault,) = update_faults(IPAddress, ADDRESS, {}, {f"{P}.name": "other"})
     assert fault.startswith(f"{P}: Invalid value: ")
@@ -55,7 +55,7 @@ def test_an_address_stays_with_its_owner(update_faults):
         ),
     ],
 )
-def test_networks(cidrs, expected, faults):
+def test_service_cidrs_are_validated(cidrs, expected, faults):
     assert faults(ServiceCIDR, CIDR, {C: cidrs}) == expected
 
 
@@ -73,5 +73,5 @@ def test_networks(cidrs, expected, faults):
         ),
     ],
 )
-def test_a_network_may_only_get_a_second_family(after, expected, update_faults):
+def test_a_service_cidr_may_only_gain_a_second_ip_family(after, expected, update_faults):
     assert update_faults(ServiceCIDR, CIDR, {}, {C: after}) == expected

@@ -183,7 +183,7 @@ def assert_starts(errors, expected):
 
 
 @pytest.mark.parametrize(("changes", "expected"), VOLUMES.values(), ids=VOLUMES)
-def test_volume(faults, changes, expected):
+def test_a_persistent_volume_is_validated(faults, changes, expected):
     assert_starts(faults(PersistentVolume, VOLUME, changes), expected)
 
 
@@ -319,7 +319,7 @@ CLAIMS = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CLAIMS.values(), ids=CLAIMS)
-def test_claim(faults, changes, expected):
+def test_a_pvc_is_validated(faults, changes, expected):
     assert_starts(faults(PersistentVolumeClaim, CLAIM, changes), expected)
 
 

@@ -193,7 +193,7 @@ OBJECTS = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "changes", "expected"), OBJECTS.values(), ids=OBJECTS)
-def test_objects(cls, tree, changes, expected, faults):
+def test_new_storage_objects_are_validated(cls, tree, changes, expected, faults):
     assert faults(cls, tree, changes) == expected
 
 
@@ -269,7 +269,7 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("cls", "tree", "after", "expected"), UPDATES.values(), ids=UPDATES)
-def test_updates(cls, tree, after, expected, update_faults):
+def test_updates_of_storage_objects_are_validated(cls, tree, after, expected, update_faults):
     assert update_faults(cls, tree, {}, after) == expected
 
 

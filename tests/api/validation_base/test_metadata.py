@@ -110,7 +110,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("changes", "expected"), CASES.values(), ids=CASES)
-def test_create(changes, expected):
+def test_metadata_is_validated_on_create(changes, expected):
     errors = [
         str(e)
         for e in collect_errors(validate_object_meta, replace(META, **changes), True, name_is_dns_subdomain)
@@ -162,6 +162,6 @@ UPDATES = {
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), UPDATES.values(), ids=UPDATES)
-def test_update(before, after, expected):
+def test_metadata_is_validated_on_update(before, after, expected):
     errors = collect_errors(validate_object_meta_update, replace(META, **after), replace(META, **before))
     assert [str(e) for e in errors] == expected

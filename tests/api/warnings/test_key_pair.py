@@ -48,7 +48,7 @@ OTHER = ec.generate_private_key(ec.SECP256R1()).private_bytes(
         ),
     ],
 )
-def test_of_a_secret(certificate, key, complaint):
+def test_the_key_pair_of_a_tls_secret_is_checked_for_warnings(certificate, key, complaint):
     secret = Secret(type="kubernetes.io/tls", data={"tls.crt": certificate, "tls.key": key})
     found = get_warning_checks_for_kind(Secret).create(secret)
     assert len(found) == bool(complaint)

@@ -250,7 +250,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("obj", "expected"), CASES.values(), ids=CASES)
-def test_of_a_new_object(obj, expected):
+def test_a_new_object_gets_its_warnings(obj, expected):
     found = get_warning_checks_for_kind(type(obj)).create(obj)
     assert len(found) == len(expected), found
     for said, begins in zip(found, expected, strict=True):
@@ -265,7 +265,7 @@ def test_an_update_of_a_template_warns_again_if_the_spec_has_changed():
     assert rules.update(changed, made) == rules.create(made)
 
 
-def test_only_new_oddities_of_a_definition_are_told():
+def test_a_crd_update_warns_only_about_new_problems():
     made = CASES["CustomResourceDefinition"][0]
     assert get_warning_checks_for_kind(type(made)).update(made, made) == []
 
@@ -279,7 +279,7 @@ def test_every_kind_is_where_the_table_says():
         assert found == set(kinds)
 
 
-def test_a_kind_that_nobody_is_warned_of():
+def test_a_kind_without_warning_rules_gets_no_warnings():
     kind = TABLE.by_api_version("v1", "ConfigMap").type
     assert (
         get_warning_checks_for_kind(kind).create,

@@ -279,7 +279,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("obj", "expected"), CASES.values(), ids=CASES)
-def test_of_a_pod(obj, expected):
+def test_a_pod_gets_its_warnings(obj, expected):
     found = of_pod(obj)
     assert len(found) == len(expected), found
     for said, begins in zip(found, expected, strict=True):
@@ -287,7 +287,7 @@ def test_of_a_pod(obj, expected):
 
 
 @pytest.mark.parametrize(("obj", "_"), CASES.values(), ids=CASES)
-def test_a_template_is_told_the_same_of_its_fields(obj, _):
+def test_a_template_gets_the_same_warnings_as_a_pod(obj, _):
     """But for the pod's own name, and AppArmor's annotations, which a pod is converted from."""
     template = decode(Deployment, text({"metadata": {"name": "d"}, "spec": {"template": obj}}))
     prefixes = ("spec.", "metadata.annotations")

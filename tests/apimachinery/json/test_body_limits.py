@@ -63,7 +63,7 @@ def encoded(tree: object, indent: int | None = None) -> bytes:
         "an unfinished string",
     ],
 )
-def test_what_counts(data, limit):
+def test_body_limits_count_the_expected_content(data, limit):
     if limit is None:
         enforce_body_limits(data)
         return
@@ -73,7 +73,7 @@ def test_what_counts(data, limit):
 
 
 @pytest.mark.parametrize("beside", [b"", b"[" * MAX_DEPTH, b"a" * 300_000])
-def test_depth(beside):
+def test_nesting_depth_is_limited(beside):
     def nested(depth: int) -> bytes:
         return b'["]\\"]' + beside + b'"' + b',{"a":' * (depth - 1) + b"1" + b"}" * (depth - 1) + b"]"
 

@@ -59,7 +59,7 @@ def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     ],
     ids=lambda value: value[:30],
 )
-def test_malformed_text_is_refused_in_gos_words(text, message):
+def test_malformed_json_is_rejected_with_gos_message(text, message):
     for read in (jsontext.parse_json, jsontext.parse_json_losslessly):
         with pytest.raises(JsonSyntaxError, match=f"^{re.escape(message)}$"):
             read(text.encode())
@@ -114,7 +114,7 @@ def test_the_exact_reader_keeps_repetitions_and_the_spelling_of_numbers():
 
 
 @given(trees, st.booleans())
-def test_a_text_without_repeated_keys_is_not_suspected(tree, ascii_only):
+def test_json_without_duplicate_keys_is_not_flagged(tree, ascii_only):
     text = json.dumps(tree, ensure_ascii=ascii_only).encode()
     assert b"\\u003" in text or not jsontext.may_have_duplicate_keys(text)
 
@@ -129,5 +129,5 @@ def test_a_text_without_repeated_keys_is_not_suspected(tree, ascii_only):
         b'{"a:":1,"a:":2}',
     ],
 )
-def test_a_repeated_key_is_suspected(text):
+def test_a_duplicate_key_is_flagged(text):
     assert jsontext.may_have_duplicate_keys(text)

@@ -38,7 +38,7 @@ def shown(fields):
         ({"any": {"a": 1}}, {"any": "x"}, "", ".any", ".any.a"),
     ],
 )
-def test_compare(old, new, added, modified, removed):
+def test_comparing_objects_yields_the_changed_fields(old, new, added, modified, removed):
     found = compare_objects(ROOT, old, new)
     assert (shown(found.added), shown(found.modified), shown(found.removed)) == (added, modified, removed)
 

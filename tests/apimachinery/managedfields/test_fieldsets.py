@@ -23,7 +23,7 @@ def test_a_set_is_encoded_as_it_was():
     assert bytes(encode_fields_v1(decode_fields_v1(FIELDS.encode()))).decode() == FIELDS
 
 
-def test_members_are_told_from_what_is_only_above_them():
+def test_members_are_distinguished_from_their_ancestors():
     assert decode_fields_v1(b'{"f:a":{"f:b":{},"f:c":{".":{},"f:d":{}}}}') == {
         ("f:a", "f:b"),
         ("f:a", "f:c"),
@@ -47,12 +47,12 @@ def test_elements_have_upstreams_order():
     ],
     ids=["spaces and order in a key", "an element of an unknown kind", "no fields"],
 )
-def test_other_spellings(given, canonical):
+def test_alternative_encodings_of_a_field_set_are_parsed(given, canonical):
     assert bytes(encode_fields_v1(decode_fields_v1(given.encode()))).decode() == canonical
 
 
 @pytest.mark.parametrize("data", [b"{", b"[]", b'{"f:a":1}', b'{"a":{}}', b'{"k:{":{}}', b"[" * 5000])
-def test_what_is_no_set(data):
+def test_an_invalid_field_set_is_rejected(data):
     with pytest.raises(ValueError, match=r"."):
         decode_fields_v1(data)
 
@@ -62,7 +62,7 @@ def test_paths_in_messages():
     assert format_path(path) == '.spec[containerPort=80,protocol="TCP"][="a"][3].name'
 
 
-def test_without_a_field_and_everything_below_it():
+def test_removing_a_field_removes_its_descendants():
     fields = decode_fields_v1(
         b'{"f:spec":{"f:a":{}},"f:status":{"f:b":{}},"f:metadata":{"f:labels":{"f:c":{}},"f:name":{}}}'
     )
@@ -70,7 +70,7 @@ def test_without_a_field_and_everything_below_it():
     assert exclude_fields(fields, excluded) == {("f:spec", "f:a"), ("f:metadata", "f:name")}
 
 
-def test_large_sets_are_not_remembered():
+def test_large_sets_are_not_cached():
     """Thousands of them would fill the memory."""
     small, large = (frozenset([(f"f:{number}",) for number in range(size)]) for size in (9, 2000))
     assert encode_fields_v1(small) is encode_fields_v1(small)

@@ -91,7 +91,7 @@ def test_an_applier_owns_what_it_applies_and_an_updater_what_it_changes():
     assert thing.owners == {"a1": ".text", "u2": ".labels.k .port"}
 
 
-def test_conflicts():
+def test_an_apply_conflicts_with_other_managers():
     thing = Thing()
     thing.apply("a", text="x", labels={"k": "1"})
     with pytest.raises(ApiError) as caught:
@@ -126,7 +126,7 @@ def test_equal_values_have_several_owners():
     assert thing.owners == {"a1": ".port .text", "b?": ".text"}
 
 
-def test_a_field_goes_with_its_last_owner():
+def test_a_field_is_removed_with_its_last_owner():
     thing = Thing()
     thing.apply("a", text="x", set=["a", "b"], items=[{"name": "n", "value": 1}])
     thing.apply("b", text="x", set=["b"])
@@ -134,7 +134,7 @@ def test_a_field_goes_with_its_last_owner():
     assert thing.tree["spec"] == {"text": "x", "set": ["b"], "items": [{"name": "n"}]}
 
 
-def test_an_item_goes_with_the_owner_of_its_key():
+def test_a_list_item_is_removed_with_the_owner_of_its_key():
     """An updater that has only added a field to the item does not keep it."""
     thing = Thing()
     thing.apply("a", text="x", items=[{"name": "n", "value": 1}])
@@ -143,7 +143,7 @@ def test_an_item_goes_with_the_owner_of_its_key():
     assert thing.tree["spec"] == {"text": "x", "items": None}
 
 
-def test_what_was_there_before_the_first_apply():
+def test_existing_fields_get_a_manager_at_the_first_apply():
     thing = Thing(text="x", port=1)
     with pytest.raises(ApiError, match=r'conflict with "before-first-apply" using v1: .spec.text'):
         thing.apply("a", text="y")

@@ -64,7 +64,7 @@ def items(names):
     ],
     ids=lambda value: None if len(str(value)) > 30 else str(value),
 )
-def test_merge(live, applied, merged):
+def test_a_configuration_is_merged_into_the_live_object(live, applied, merged):
     assert str(merge_applied_into_live(ROOT, live, applied)) == str(merged)
 
 
@@ -100,7 +100,7 @@ def test_an_item_that_a_list_has_twice_is_replaced_once():
     assert merge_applied_into_live(ROOT, live, {"set": ["c"]}) == {"set": ["a", "b", "a", "c"]}
 
 
-def test_remove():
+def test_a_field_set_is_removed_from_an_object():
     tree = {
         "text": "a",
         "labels": {"a": "1"},

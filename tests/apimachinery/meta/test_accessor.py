@@ -11,7 +11,7 @@ READY = Condition(type="Ready", status="True", last_transition_time=OLD, reason=
 OTHER = Condition(type="Other", status="False", last_transition_time=OLD)
 
 
-def test_the_controller_is_the_owner_that_says_so():
+def test_the_controller_is_the_owner_reference_with_controller_true():
     owner = ReplicaSet(metadata=ObjectMeta(name="web", uid="1"))
     reference = accessor.owner_reference(owner)
     assert reference == OwnerReference(

@@ -52,7 +52,7 @@ from kube.apimachinery.patch.errors import PatchConflictError, PatchFormatError,
         ({"a": 1}, None, {"a": 1}),
     ],
 )
-def test_operations(document, patch, result):
+def test_patch_operations_give_the_expected_document(document, patch, result):
     before = copy.deepcopy((document, patch))
     assert json_patch.apply_json_patch(document, patch) == result
     assert (document, patch) == before
@@ -188,13 +188,13 @@ def test_an_operation_that_does_not_apply_changes_nothing(document, operation, m
         ([1], "json: cannot unmarshal number into Go value of type jsonpatch.Operation"),
     ],
 )
-def test_what_is_no_patch(patch, message):
+def test_a_malformed_patch_is_rejected(patch, message):
     with pytest.raises(PatchFormatError, match=f"^{re.escape(message)}$") as error:
         json_patch.apply_json_patch({}, patch)
     assert (error.value.to_api_error().code, error.value.to_api_error().reason) == (400, "BadRequest")
 
 
-def test_ten_thousand_operations_are_enough():
+def test_a_patch_is_limited_to_ten_thousand_operations():
     many = [{"op": "add", "path": "/a/-", "value": 1}] * 10_000
     assert len(json_patch.apply_json_patch({"a": []}, many)["a"]) == 10_000
     with pytest.raises(PatchTooLargeError) as error:
@@ -206,7 +206,7 @@ def test_ten_thousand_operations_are_enough():
     )
 
 
-def test_copies_cannot_blow_a_document_up():
+def test_growth_by_copy_operations_is_limited():
     doubling = [{"op": "copy", "from": "/a", "path": "/a/-"}] * 100
     with pytest.raises(
         PatchConflictError, match="Unable to complete the copy, the accumulated size increase"

@@ -29,7 +29,7 @@ from kube.apimachinery.patch.errors import PatchFormatError
         ({"a": [{"b": 1}]}, {"a": [{"b": None, "c": [{"d": None}]}]}, {"a": [{"c": [{}]}]}),
     ],
 )
-def test_merge(target, patch, result):
+def test_a_merge_patch_gives_the_expected_document(target, patch, result):
     before = copy.deepcopy((target, patch))
     assert merge_patch.apply_merge_patch(target, patch) == result
     assert (target, patch) == before
@@ -46,7 +46,7 @@ objects = st.dictionaries(st.text("abc", max_size=1), without_null, max_size=4)
 
 
 @given(objects, objects)
-def test_a_difference_merged_in_gives_the_modified(original, modified):
+def test_merging_a_diff_gives_the_modified_document(original, modified):
     patch = merge_patch.create_merge_patch(original, modified)
     merged = merge_patch.apply_merge_patch(original, patch)
     assert merge_patch.json_values_equal(merged, modified)
@@ -54,7 +54,7 @@ def test_a_difference_merged_in_gives_the_modified(original, modified):
 
 
 @given(objects, objects)
-def test_merging_twice_is_merging_once(original, patch):
+def test_merging_is_idempotent(original, patch):
     once = merge_patch.apply_merge_patch(original, patch)
     assert merge_patch.apply_merge_patch(once, patch) == once
 

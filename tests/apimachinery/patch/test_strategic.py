@@ -207,7 +207,7 @@ A, B, C = {"name": "a"}, {"name": "b"}, {"name": "c"}
         ({}, {"labels": {"$ref": "x"}}, {"labels": {"$ref": "x"}}),
     ],
 )
-def test_merge(original, patch, result):
+def test_a_strategic_merge_patch_gives_the_expected_object(original, patch, result):
     before = copy.deepcopy((original, patch))
     assert strategic.apply_strategic_merge_patch(original, patch, SPEC) == result
     assert (original, patch) == before
@@ -313,7 +313,7 @@ def test_merge(original, patch, result):
         ),
     ],
 )
-def test_refuses_in_upstreams_words(original, patch, kind, message):
+def test_an_invalid_patch_is_rejected_with_upstreams_message(original, patch, kind, message):
     before = copy.deepcopy((original, patch))
     with pytest.raises(PatchError, match=f"^{re.escape(message)}$") as error:
         strategic.apply_strategic_merge_patch(original, patch, SPEC)
@@ -330,7 +330,7 @@ def test_refuses_in_upstreams_words(original, patch, kind, message):
         (UnknownFieldError("S", "f"), 500, 'unable to find api field in struct S for the json field "f"'),
     ],
 )
-def test_answers(error, code, message):
+def test_patch_errors_map_to_api_errors(error, code, message):
     assert (error.to_api_error().code, error.to_api_error().message) == (code, message)
 
 
@@ -354,7 +354,7 @@ def test_merged_lists_keep_the_order_of_the_patch_and_of_what_is_live(live, patc
 
 
 @given(names, names)
-def test_an_order_is_obeyed(live, order):
+def test_set_element_order_is_obeyed(live, order):
     patch = {"$setElementOrder/containers": named(order)}
     merged = strategic.apply_strategic_merge_patch({"containers": named(live)}, patch, SPEC)["containers"]
     names_now = [item["name"] for item in merged]

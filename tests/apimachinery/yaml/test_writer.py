@@ -28,7 +28,7 @@ from kube.apimachinery.yaml.writer import write
         (7, "7"),
     ],
 )
-def test_values(value, written):
+def test_values_are_written_as_yaml(value, written):
     text = write({"key": value})
     assert text == f"key: {written}\n"
     assert json.loads(yaml_to_json(text.encode())) == {"key": value}

@@ -106,7 +106,7 @@ async def test_attesting_needs_a_permission(table: Any) -> None:
         await plugin.validate(context(table, "clustertrustbundles", "", bundle("x"), bundle("y")))
 
 
-async def test_nobody_gets_a_certificate_of_the_masters(table: Any) -> None:
+async def test_a_client_certificate_for_system_masters_is_denied(table: Any) -> None:
     plugin = CertificateSubjectRestriction()
     await plugin.validate(context(table, "certificatesigningrequests", "", request(), None))
     with pytest.raises(ApiError, match=f"use of {CLIENT} signer with system:masters group is not allowed"):
@@ -115,7 +115,7 @@ async def test_nobody_gets_a_certificate_of_the_masters(table: Any) -> None:
         )
 
 
-async def test_other_signers_may_sign_for_the_masters(table: Any) -> None:
+async def test_other_signers_may_sign_for_system_masters(table: Any) -> None:
     asked = vary(request("system:masters"), spec={"signer_name": "a.io/b"})
     await CertificateSubjectRestriction().validate(
         context(table, "certificatesigningrequests", "", asked, None)

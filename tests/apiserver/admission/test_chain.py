@@ -52,13 +52,13 @@ def ctx():
     )
 
 
-async def test_each_mutator_sees_what_the_one_before_made(log, ctx):
+async def test_each_mutator_sees_the_result_of_the_previous_one(log, ctx):
     chain = AdmissionChain([Plugin("a", log), Plugin("b", log)])
     assert (await chain.admit(ctx)).data == {"a": "", "b": ""}
     assert log == [("admit", "a", {}), ("admit", "b", {"a": ""})]
 
 
-async def test_the_first_refusal_ends_it(log, ctx):
+async def test_the_first_denial_ends_the_chain(log, ctx):
     chain = AdmissionChain((), [Plugin("a", log), Plugin("b", log, refuses=True), Plugin("c", log)])
     with pytest.raises(ApiError, match='configmaps "a" is forbidden: b'):
         await chain.validate(ctx)
@@ -76,7 +76,7 @@ async def test_the_first_refusal_ends_it(log, ctx):
     ],
     ids=["operation", "other operation", "resource", "other resource", "other group"],
 )
-async def test_who_is_asked(log, ctx, operations, resources, asked):
+async def test_only_plugins_that_handle_the_request_are_called(log, ctx, operations, resources, asked):
     plugin = Plugin("a", log, operations, resources)
     chain = AdmissionChain([plugin], [plugin])
     await chain.admit(ctx)
@@ -115,7 +115,7 @@ async def test_the_time_of_each_plug_in_is_measured(log, ctx):
 
 
 @pytest.mark.parametrize("refuses", [False, True])
-async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
+async def test_few_durations_are_buffered_before_they_are_recorded(log, ctx, refuses):
     metrics = Metrics()
     chain = AdmissionChain((), [Plugin("a", log), Plugin("b", log, refuses=refuses)], metrics=metrics)
     for _ in range(MAX_BUFFERED_OBSERVATIONS + 1):

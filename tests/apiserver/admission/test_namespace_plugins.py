@@ -81,7 +81,7 @@ async def refused(call, code=403):
 
 
 @pytest.mark.parametrize("resource", ["namespaces", "limitranges", "resourcequotas", "serviceaccounts"])
-async def test_what_somebody_else_wrote_and_nobody_can_read_holds_up_nobody(api, store, resource):
+async def test_an_unreadable_object_from_another_writer_blocks_no_request(api, store, resource):
     await api.create(pod("before"))
     scope = "" if resource == "namespaces" else "default/"
     await store.put(f"/registry/{resource}/{scope}bad".encode(), b"garbage")
@@ -89,12 +89,12 @@ async def test_what_somebody_else_wrote_and_nobody_can_read_holds_up_nobody(api,
     await api.create(pod("after"))
 
 
-async def test_nothing_is_made_in_a_namespace_that_is_not_there(api):
+async def test_create_is_denied_in_a_missing_namespace(api):
     error = await refused(api.create(ConfigMap(metadata=meta("a", "none")), namespace="none"), 404)
     assert error.message == 'namespaces "none" not found'
 
 
-async def test_nothing_is_made_in_a_namespace_that_goes(api):
+async def test_create_is_denied_in_a_terminating_namespace(api):
     await api.create(Namespace(metadata=ObjectMeta(name="team")))
     held = await api.create(ConfigMap(metadata=meta("old", "team")), namespace="team")
     await api.delete(Namespace, "team")
@@ -113,7 +113,7 @@ async def test_nothing_is_made_in_a_namespace_that_goes(api):
 
 
 @pytest.mark.parametrize("name", ["default", "kube-system", "kube-public"])
-async def test_some_namespaces_stay(bare_api, name):
+async def test_system_namespaces_cannot_be_deleted(bare_api, name):
     await bare_api.create(Namespace(metadata=ObjectMeta(name=name)))
     error = await refused(bare_api.delete(Namespace, name))
     assert error.message == f'namespaces "{name}" is forbidden: this namespace may not be deleted'
@@ -127,7 +127,7 @@ async def limits(api, *items):
     await api.create(LimitRange(metadata=meta("limits"), spec=spec))
 
 
-async def test_containers_get_what_they_leave_out(api):
+async def test_a_limit_range_defaults_container_resources(api):
     await limits(
         api,
         LimitRangeItem(
@@ -176,7 +176,7 @@ async def test_containers_get_what_they_leave_out(api):
         ),
     ],
 )  # fmt: skip
-def test_containers_out_of_bounds(bounds, requests, most, message):
+def test_a_limit_range_reports_container_violations(bounds, requests, most, message):
     """These ranges have no defaults, which would give the containers values within the bounds."""
     stored = LimitRange(spec=LimitRangeSpec(limits=(LimitRangeItem(type="Container", **bounds),)))
     assert list(iter_pod_limit_violations(pod(requests=requests, limits=most), stored)) == [message]
@@ -191,7 +191,7 @@ async def test_a_container_out_of_bounds_is_refused(api):
     )
 
 
-async def test_pods_out_of_bounds(api):
+async def test_a_limit_range_reports_pod_violations(api):
     await limits(api, LimitRangeItem(type="Pod", max=quantities(cpu="1")))
     error = await refused(api.create(pod(requests=quantities(cpu="2"), limits=quantities(cpu="2"))))
     assert error.message == 'pods "p" is forbidden: maximum cpu usage per Pod is 1, but limit is 2'
@@ -221,7 +221,7 @@ def claim(name="c", storage="1Gi", **spec):
     )
 
 
-async def test_claims_out_of_bounds(api):
+async def test_a_limit_range_reports_pvc_violations(api):
     bounds = LimitRangeItem(
         type="PersistentVolumeClaim", min=quantities(storage="1Gi"), max=quantities(storage="2Gi")
     )
@@ -278,7 +278,7 @@ async def test_an_update_that_brings_a_pod_into_a_scope_is_charged(api):
     assert "exceeded quota: q" in error.message
 
 
-async def test_a_pod_that_gets_a_deadline_must_say_what_a_quota_counts(api):
+async def test_a_pod_that_gets_a_deadline_must_specify_the_resources_that_a_quota_tracks(api):
     made = await api.create(pod("a"))
     await quota(api, {"limits.cpu": Quantity("1")})
     error = await refused(api.update(replace(made, spec=replace(made.spec, active_deadline_seconds=60))))
@@ -337,14 +337,14 @@ async def test_claims_use_the_quota_of_the_extended_resource_of_their_devices(ap
     assert await used(api) == {f"requests.{resource}": "4", of_class: "4"}
 
 
-async def test_concurrent_requests_do_not_share_the_last_of_a_quota(api):
+async def test_concurrent_requests_cannot_exceed_a_quota_together(api):
     await quota(api, {"pods": Quantity("3")})
     answers = await asyncio.gather(*(api.create(pod(f"p{i}")) for i in range(10)), return_exceptions=True)
     assert sum(isinstance(each, Pod) for each in answers) == 3
     assert await used(api) == {"pods": "3"}
 
 
-async def test_what_one_quota_has_counted_is_given_back_when_another_refuses(api):
+async def test_usage_charged_to_one_quota_is_released_when_another_denies(api):
     """No quota loses anything if another one refuses. Otherwise a controller that retries would use it up."""
     size = {"requests": quantities(cpu="400m", memory="1Gi")}
     wide = {"pods": Quantity("9"), "requests.cpu": Quantity("4"), "requests.memory": Quantity("9Gi")}
@@ -357,7 +357,7 @@ async def test_what_one_quota_has_counted_is_given_back_when_another_refuses(api
     assert (await used(api, "a"), await used(api, "z")) == (none, none)
 
 
-async def test_what_is_not_written_after_all_is_not_counted(api):
+async def test_a_failed_write_is_not_charged_to_the_quota(api):
     await api.create(pod("p"))
     await quota(api, {"pods": Quantity("3")})
     await refused(api.create(pod("p")), 409)
@@ -365,7 +365,7 @@ async def test_what_is_not_written_after_all_is_not_counted(api):
     assert await used(api) == {"pods": "0"}
 
 
-async def test_what_a_quota_counts_must_be_said(api):
+async def test_a_pod_must_specify_the_resources_that_a_quota_tracks(api):
     await quota(api, {"limits.cpu": Quantity("1"), "requests.memory": Quantity("1Gi")})
     error = await refused(api.create(pod()))
     assert error.message == (
@@ -373,7 +373,7 @@ async def test_what_a_quota_counts_must_be_said(api):
     )
 
 
-async def test_a_quota_that_is_not_counted_yet_refuses(api):
+async def test_a_quota_without_a_computed_status_denies_requests(api):
     await quota(api, {"pods": Quantity("1"), "services": Quantity("1")}, used={"services": Quantity("0")})
     error = await refused(api.create(pod()))
     assert error.message.endswith("status unknown for quota: q, resources: pods")
@@ -383,7 +383,7 @@ async def test_a_quota_that_is_not_counted_yet_refuses(api):
     ("scope", "charged"),
     [("BestEffort", True), ("NotBestEffort", False), ("Terminating", False), ("NotTerminating", True)],
 )
-async def test_scopes(api, scope, charged):
+async def test_quota_scopes_select_pods(api, scope, charged):
     await quota(api, {"pods": Quantity("5")}, scopes=(scope,))
     await api.create(pod())
     assert await used(api) == {"pods": "1" if charged else "0"}
@@ -438,7 +438,7 @@ async def test_ingresses_get_the_default_class(api):
     assert made.spec.ingress_class_name == "nginx"
 
 
-async def test_the_order_is_upstream_s(api):
+async def test_plugins_run_in_upstreams_order(api):
     chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(1))
     assert [each.name for each in chain.mutators] == [
         "NamespaceLifecycle",

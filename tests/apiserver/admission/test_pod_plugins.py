@@ -87,7 +87,7 @@ async def test_a_pod_has_the_default_account_and_its_token(api):
         pytest.param(False, None, False, id="the pod says no"),
     ],
 )
-async def test_who_decides_about_the_token(api, of_pod, of_account, mounted):
+async def test_automount_settings_decide_whether_the_token_is_mounted(api, of_pod, of_account, mounted):
     account = ServiceAccount(
         metadata=ObjectMeta(name="robot", namespace="default"), automount_service_account_token=of_account
     )
@@ -128,7 +128,7 @@ async def test_equal_pods_share_their_parts_until_the_account_changes(api):
     assert (await api.create(pod("c", service_account_name="robot"))).spec.volumes == ()
 
 
-async def test_an_account_that_is_not_there(api):
+async def test_a_missing_service_account_is_rejected(api):
     message = await refused(api.create(pod(service_account_name="robot")))
     assert message == (
         'pods "p" is forbidden: error looking up service account default/robot: serviceaccount "robot" not found'
@@ -172,7 +172,7 @@ UNREACHABLE = "node.kubernetes.io/unreachable"
         pytest.param((Toleration(operator="Exists"),), (), id="everything"),
     ],
 )
-async def test_pods_tolerate_dead_nodes_for_a_while(api, held, added):
+async def test_pods_get_default_tolerations_for_unready_nodes(api, held, added):
     made = await api.create(pod(tolerations=held))
     assert ours(made)[len(held) :] == [(key, "NoExecute", 300) for key in added]
 
@@ -191,7 +191,7 @@ async def test_a_pod_without_a_class_has_priority_0(api):
     )
 
 
-async def test_the_class_gives_the_number(api):
+async def test_the_priority_class_sets_the_priority(api):
     await api.create(priority_class("high", 1000, preemption_policy="Never"))
     made = await api.create(pod(priority_class_name="high"))
     assert (made.spec.priority, made.spec.preemption_policy) == (1000, "Never")
@@ -199,7 +199,7 @@ async def test_the_class_gives_the_number(api):
     assert agreed.spec.priority == 1000
 
 
-async def test_the_default_class(api):
+async def test_a_pod_gets_the_global_default_priority_class(api):
     await api.create(priority_class("usual", 7, global_default=True))
     made = await api.create(pod())
     assert (made.spec.priority, made.spec.priority_class_name) == (7, "usual")
@@ -238,7 +238,7 @@ async def runtime_class(api, **fields):
     await api.create(RuntimeClass(metadata=ObjectMeta(name="kata"), handler="kata", **fields))
 
 
-async def test_a_runtime_class_brings_its_overhead_and_place(api):
+async def test_a_runtime_class_adds_its_overhead_and_scheduling_constraints(api):
     fixed = {"cpu": Quantity("250m")}
     toleration = Toleration(key="kata", operator="Exists")
     await runtime_class(
@@ -258,7 +258,7 @@ async def test_a_runtime_class_brings_its_overhead_and_place(api):
     )
 
 
-async def test_runtime_classes_that_are_not_there(api):
+async def test_a_missing_runtime_class_is_rejected(api):
     message = await refused(api.create(pod(runtime_class_name="kata")))
     assert message.endswith('pod rejected: RuntimeClass "kata" not found')
     message = await refused(api.create(pod(overhead={"cpu": Quantity("1")})))

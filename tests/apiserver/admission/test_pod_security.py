@@ -171,7 +171,7 @@ def spec(context=SAFE, *, names=("c",), ports=(), probe=None, **fields):
         ),
     ],
 )  # fmt: skip
-def test_standards(level, pod, expected):
+def test_pods_are_checked_against_the_security_standards(level, pod, expected):
     assert violations(level, {}, pod) == expected
 
 
@@ -210,7 +210,7 @@ WINDOWS = spec(SecurityContext(run_as_non_root=True), os=PodOS(name="windows"))
     ],
     ids=["host of a probe", "escalation", "capabilities", "root", "seccomp"],
 )
-def test_a_rule_holds_since_a_version(level, pod, since, reason):
+def test_a_rule_applies_from_its_version_on(level, pod, since, reason):
     assert list(PodSecurityLevelVersion(level, f"v1.{since}").find_violations({}, pod)) == [reason]
     assert list(PodSecurityLevelVersion(level, "v1.999").find_violations({}, pod)) == [reason]
     assert PodSecurityLevelVersion(level, f"v1.{since - 1}").find_violations({}, pod) == {}
@@ -239,12 +239,12 @@ def test_a_rule_holds_since_a_version(level, pod, since, reason):
     ],
     ids=["SELinux", "sysctl", "unsent data", "slow start", "Windows", "own users", "proc mount"],
 )
-def test_what_is_let_off_since_a_version(level, pod, since):
+def test_an_exemption_applies_from_its_version_on(level, pod, since):
     assert PodSecurityLevelVersion(level, f"v1.{since}").find_violations({}, pod) == {}
     assert PodSecurityLevelVersion(level, f"v1.{since - 1}").find_violations({}, pod) != {}
 
 
-def test_seccomp_was_an_annotation_once():
+def test_older_versions_check_the_seccomp_annotation():
     annotations = {"seccomp.security.alpha.kubernetes.io/pod": "unconfined"}
     assert violations("baseline", annotations, spec(), "v1.18") == (
         'seccompProfile (forbidden annotation seccomp.security.alpha.kubernetes.io/pod="unconfined")'
@@ -272,12 +272,12 @@ PRIVILEGED = SecurityContext(privileged=True)
 TOLD = 'privileged (container "c" must not set securityContext.privileged=true)'
 
 
-async def test_without_labels_everything_goes(api):
+async def test_a_namespace_without_labels_allows_every_pod(api):
     await api.create(pod(PRIVILEGED))
     assert api.warnings == []
 
 
-async def test_what_is_enforced_is_refused(api):
+async def test_a_pod_that_violates_the_enforced_level_is_denied(api):
     await labelled(api, enforce="baseline", warn="restricted")
     with pytest.raises(ApiError) as refused:
         await api.create(pod(PRIVILEGED))
@@ -303,7 +303,7 @@ async def test_templates_are_warned_of(api):
     assert api.warnings == [f'would violate PodSecurity "baseline:v1.30": {TOLD}']
 
 
-async def test_the_version_that_is_enforced(api):
+async def test_the_enforce_version_label_selects_the_rules(api):
     context = SecurityContext(run_as_non_root=True, seccomp_profile=SeccompProfile(type="RuntimeDefault"))
     await labelled(api, enforce="restricted", enforce_version="v1.7")
     await api.create(pod(context))
@@ -315,13 +315,13 @@ async def test_the_version_that_is_enforced(api):
         await api.create(pod(context, name="q"))
 
 
-async def test_templates_are_warned_of_what_is_enforced(api):
+async def test_templates_get_warnings_for_the_enforced_level(api):
     await labelled(api, enforce="baseline", enforce_version="v1.30")
     await api.create(PodTemplate(metadata=META, template=PodTemplateSpec(spec=spec(PRIVILEGED))))
     assert api.warnings == [f'would violate PodSecurity "baseline:v1.30": {TOLD}']
 
 
-async def test_pods_that_a_stricter_namespace_would_not_take(api):
+async def test_a_stricter_namespace_label_warns_about_existing_pods(api):
     await api.create(pod(PRIVILEGED, name="b"))
     await api.create(pod(PRIVILEGED, name="a"))
     await api.create(pod(SAFE, name="c"))
@@ -343,7 +343,7 @@ async def test_an_update_of_a_pod_that_was_there_before(api):
         await api.update(replace(held, spec=replace(held.spec, containers=(image,))))
 
 
-async def test_labels_that_say_nothing(api):
+async def test_invalid_pod_security_labels_are_rejected(api):
     with pytest.raises(ApiError) as refused:
         await labelled(api, enforce="strict", warn_version="1.30")
     assert refused.value.code == 422

@@ -51,7 +51,9 @@ REVIEWS = {
     [WEBHOOK % "Mutating", WEBHOOK % "Validating", POLICY],
     ids=["mutating", "validating", "policy"],
 )
-async def test_reviews_pass_what_refuses_everything_else(kube_cluster: Cluster, blocker: str) -> None:
+async def test_reviews_are_exempt_from_admission_that_denies_everything(
+    kube_cluster: Cluster, blocker: str
+) -> None:
     client = kube_cluster.client
     await client.create_from_manifest(blocker)
     with pytest.raises(ApiError, match=r"dead\.example\.com|never"):

@@ -32,7 +32,7 @@ def grown(held: PersistentVolumeClaim) -> PersistentVolumeClaim:
     return replace(held, spec=replace(held.spec, resources=claim("2Gi").spec.resources))
 
 
-async def test_a_claim_is_protected(api: Any) -> None:
+async def test_a_pvc_gets_the_protection_finalizer(api: Any) -> None:
     assert (await api.create(claim("1Gi"))).metadata.finalizers == ("kubernetes.io/pvc-protection",)
 
 

@@ -73,7 +73,7 @@ class Objects:
     ],
     ids=lambda value: value if isinstance(value, str) and " " not in value else "",
 )  # fmt: skip
-async def test_what_keeps_a_server_from_being_used(services, slices, answer, reason, message):
+async def test_an_unavailable_api_service_reports_its_reason(services, slices, answer, reason, message):
     async def discover(_):
         if isinstance(answer, Exception):
             raise answer
@@ -85,7 +85,7 @@ async def test_what_keeps_a_server_from_being_used(services, slices, answer, rea
     assert is_api_service_available(with_available_condition(SERVICE, outcome, 0.0)) == (reason == "Passed")
 
 
-def test_a_condition_that_says_the_same_stays():
+def test_an_unchanged_condition_is_kept():
     first = with_available_condition(SERVICE, LOCAL_AVAILABLE_CONDITION, 1.0)
     assert with_available_condition(first, LOCAL_AVAILABLE_CONDITION, 2.0) is first
     since = first.status.conditions[0].last_transition_time

@@ -115,7 +115,7 @@ async def test_errors_of_the_server_are_passed_on(extension):
         await extension.transport.call(LIST)
 
 
-async def test_the_server_may_be_ill_or_gone(extension):
+async def test_an_unhealthy_or_missing_server_gives_an_error(extension):
     extension.server.service = with_available_condition(
         extension.server.service, ("False", "FailedDiscovery", ""), 0.0
     )

@@ -21,7 +21,7 @@ def conditions(found: CustomResourceDefinition) -> dict[str, tuple[str, str]]:
     return {each.type: (each.status, each.reason) for each in found.status.conditions}
 
 
-async def test_a_definition_is_established_and_its_objects_live_a_whole_life(custom):
+async def test_a_crd_is_established_and_its_objects_support_crud(custom):
     made = await custom.define(subresources={"status": {}})
     assert conditions(made) == {
         "NamesAccepted": ("True", "NoConflicts"),
@@ -48,7 +48,7 @@ async def test_a_definition_is_established_and_its_objects_live_a_whole_life(cus
     assert await custom.call("list") == []
 
 
-async def test_a_webhook_with_an_unusable_bundle_keeps_a_definition_from_being_established(custom):
+async def test_a_webhook_with_an_unusable_ca_bundle_keeps_a_crd_from_being_established(custom):
     tree = definition()
     config = {"url": "https://localhost/", "caBundle": "Cg=="}
     webhook = {"clientConfig": config, "conversionReviewVersions": ["v1"]}
@@ -68,7 +68,7 @@ async def test_a_webhook_with_an_unusable_bundle_keeps_a_definition_from_being_e
         await custom.typed.patch(CustomResourceDefinition, NAME, change)
 
 
-async def test_names_that_another_definition_has_are_refused_until_they_are_free(custom):
+async def test_names_that_another_crd_uses_are_rejected_until_they_are_free(custom):
     first, second = definition(), definition()
     second["metadata"]["name"] = "gadgets.example.com"
     second["spec"]["names"] = {
@@ -91,7 +91,7 @@ async def test_names_that_another_definition_has_are_refused_until_they_are_free
     assert custom.api.table.get("example.com", "v1", "gadgets") is not None
 
 
-async def test_a_deleted_definition_waits_for_its_objects(custom):
+async def test_a_deleted_crd_waits_for_its_objects(custom):
     await custom.define()
     await custom.call("create", "", {"metadata": {"name": "free"}})
     await custom.call("create", "", {"metadata": {"name": "held", "finalizers": ["example.com/wait"]}})
@@ -112,7 +112,7 @@ async def test_a_deleted_definition_waits_for_its_objects(custom):
     assert custom.api.table.get("example.com", "v1", "widgets") is None
 
 
-async def test_a_deleted_definition_says_that_objects_remain_for_too_long(custom, monkeypatch):
+async def test_a_deleted_crd_reports_objects_that_remain_for_too_long(custom, monkeypatch):
     monkeypatch.setattr(controller, "_CLEANUP_SECONDS", -1)
     await custom.define()
     await custom.call("create", "", {"metadata": {"name": "held", "finalizers": ["example.com/wait"]}})
@@ -123,7 +123,7 @@ async def test_a_deleted_definition_says_that_objects_remain_for_too_long(custom
         await custom.until(NAME, lambda _: False)
 
 
-async def test_a_deleted_definition_says_why_its_objects_cannot_be_deleted(custom, monkeypatch):
+async def test_a_deleted_crd_reports_why_its_objects_cannot_be_deleted(custom, monkeypatch):
     async def refuse(*_):
         raise ApiError(500, "InternalError", "the webhook is down")
 
@@ -167,7 +167,7 @@ async def test_a_schema_from_an_older_server_may_not_be_structural(api):
     await custom.controller.aclose()
 
 
-async def test_a_changed_definition_is_served_at_once(custom):
+async def test_a_changed_crd_is_served_at_once(custom):
     made = await custom.define()
     spec = replace(
         made.spec, versions=(*made.spec.versions, replace(made.spec.versions[0], name="v2", storage=False))
@@ -177,7 +177,7 @@ async def test_a_changed_definition_is_served_at_once(custom):
     assert (await custom.call("get", "w", version="v2"))["apiVersion"] == "example.com/v2"
 
 
-async def test_a_client_with_an_old_row_keeps_no_old_schema(custom):
+async def test_a_client_with_a_stale_resource_does_not_keep_the_old_schema(custom):
     made = await custom.define({"type": "object", "properties": {"old": {"type": "string"}}})
     row = custom.api.table.get("example.com", "v1", "widgets")
     versions = definition({"type": "object", "properties": {"new": {"type": "string"}}})["spec"]["versions"]

@@ -88,7 +88,7 @@ async def test_both_versions_read_and_write_the_same_objects(custom, webhook):
     assert (await custom.call("get", "a"))["spec"] == {"size": 3}
 
 
-async def test_a_long_list_is_converted_in_portions(custom, webhook):
+async def test_a_long_list_is_converted_in_batches(custom, webhook):
     for number in range(6):
         metadata = {"name": f"w{number}", "annotations": {"text": "a" * 100_000 * (number % 2)}}
         await custom.create("", {"metadata": metadata, "spec": {"size": number}})
@@ -187,7 +187,7 @@ async def test_field_selectors_compare_the_converted_objects(custom, make_sink):
     ],
     ids=["refused", "another uid", "nothing", "another version", "another name"],
 )
-async def test_a_wrong_answer_is_an_error_with_the_webhook_in_it(custom, webhook, changes, message):
+async def test_an_invalid_response_is_an_error_that_names_the_webhook(custom, webhook, changes, message):
     await custom.create("a", {"spec": {"size": 1}})
     webhook.changes = changes
     with pytest.raises(ApiError) as error:

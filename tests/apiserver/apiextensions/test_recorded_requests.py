@@ -77,7 +77,7 @@ def refusal(error):
 
 
 @pytest.mark.parametrize("case", CASES)
-async def test_requests_get_upstreams_answers(custom, case):
+async def test_recorded_requests_get_upstreams_responses(custom, case):
     for record in CASES[case]:
         warnings = []
         try:

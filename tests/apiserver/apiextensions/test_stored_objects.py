@@ -18,7 +18,7 @@ def schema_with(**fields):
     return {"type": "object", "properties": fields}
 
 
-async def test_a_copied_definition_with_the_cleanup_finalizer_keeps_its_objects(custom):
+async def test_a_copied_crd_with_the_cleanup_finalizer_keeps_its_objects(custom):
     tree = definition()
     tree["metadata"]["finalizers"] = ["customresourcecleanup.apiextensions.k8s.io"]
     await custom.create_definition(tree)
@@ -31,7 +31,7 @@ async def test_a_copied_definition_with_the_cleanup_finalizer_keeps_its_objects(
         await custom.until(NAME, lambda _: False)
 
 
-async def test_a_definition_of_a_built_in_resource_leaves_its_objects_alone(custom):
+async def test_a_crd_for_a_built_in_resource_leaves_its_objects_alone(custom):
     spec = APIServiceSpec(group="a.example.com", version="v1", group_priority_minimum=1, version_priority=1)
     await custom.typed.create(APIService(metadata=ObjectMeta(name="v1.a.example.com"), spec=spec))
     name, tree = "apiservices.apiregistration.k8s.io", definition()
@@ -55,7 +55,7 @@ async def test_a_definition_of_a_built_in_resource_leaves_its_objects_alone(cust
         ({**TEXT, "default": "a", "x-kubernetes-validations": [{"rule": "self != oldSelf"}]}, "failed rule"),
     ],
 )
-async def test_a_definition_may_keep_the_errors_that_an_earlier_release_accepted(custom, field, complaint):
+async def test_a_crd_may_keep_the_errors_that_an_earlier_release_accepted(custom, field, complaint):
     with pytest.raises(ApiError, match=complaint):
         await custom.define(schema_with(a=field))
     store = custom.api.stores[DEFINITIONS]

@@ -38,7 +38,7 @@ async def test_objects_are_completed_and_validated(custom):
     assert (await custom.merge("w", {"spec": {"shape": "round"}}))["spec"] == {"colour": "red", "size": 3}
 
 
-async def test_generations_tell_true_from_one(custom):
+async def test_the_generation_distinguishes_true_from_1(custom):
     await custom.define(fields(spec={"type": "object", "x-kubernetes-preserve-unknown-fields": True}))
     await custom.create("w", {"spec": {"values": {"ready": 1}}})
     changed = await custom.merge("w", {"spec": {"values": {"ready": True}}})
@@ -48,7 +48,7 @@ async def test_generations_tell_true_from_one(custom):
     assert labelled["metadata"]["generation"] == 2
 
 
-async def test_field_selectors_know_the_fields_of_the_definition(custom):
+async def test_field_selectors_support_the_selectable_fields_of_the_crd(custom):
     await custom.define(fields(spec=fields(colour=TEXT)), selectableFields=[{"jsonPath": ".spec.colour"}])
     for name, colour in (("a", "red"), ("b", "blue")):
         await custom.create(name, {"spec": {"colour": colour}})
@@ -58,7 +58,7 @@ async def test_field_selectors_know_the_fields_of_the_definition(custom):
     assert error.message == "field label not supported: spec.size"
 
 
-async def test_scale_reads_and_writes_where_the_definition_says(custom):
+async def test_scale_uses_the_paths_that_the_crd_specifies(custom):
     paths = {"specReplicasPath": ".spec.pods.wanted", "statusReplicasPath": ".status.pods"}
     await custom.define(subresources={"status": {}, "scale": paths})
     await custom.create("w", {"spec": {"pods": {"wanted": 2, "most": 9}}})
@@ -102,7 +102,7 @@ async def test_each_version_has_its_own_schema(custom):
     assert (await custom.call("get", "w"))["spec"] == {"new": "y"}
 
 
-async def test_objects_in_a_version_that_the_definition_has_lost_cannot_be_read(custom):
+async def test_objects_in_a_version_removed_from_the_crd_cannot_be_read(custom):
     tree = definition()
     later = {**tree["spec"]["versions"][0], "name": "v2", "storage": False}
     tree["spec"]["versions"].append(later)
@@ -149,7 +149,7 @@ async def test_rules_in_cel_are_checked_last(custom):
     )
 
 
-async def test_parts_that_broke_new_rules_before_may_stay(custom):
+async def test_ratcheting_allows_unchanged_parts_that_violate_new_rules(custom):
     made = await custom.define(fields(spec=fields(size=NUMBER, colour=TEXT)))
     await custom.create("w", {"spec": {"size": 9}})
     rule = {"rule": "self.size < 5", "message": "too large"}

@@ -6,7 +6,7 @@ from kube.apiserver.audit.log import LogFile, LogOptions
 from tests.clock import FakeClock
 
 
-async def test_rotation(tmp_path):
+async def test_the_audit_log_is_rotated(tmp_path):
     clock = FakeClock()
     path = tmp_path / "log" / "audit.log"
     log = LogFile(LogOptions(path=str(path), max_size=1, max_backups=2), clock)

@@ -41,7 +41,7 @@ PATH = Attributes(user=JANE, verb="get", path="/healthz/ping", resource_request=
         ({"nonResourceURLs": ["*"]}, POD, False),
     ],
 )
-def test_rules(rule, attributes, is_logged):
+def test_policy_rules_select_the_audit_level(rule, attributes, is_logged):
     found = policy({"level": "Metadata", **rule}, {"level": "None"}).find_rule(attributes)
     assert (found is not None) is is_logged
 
@@ -64,7 +64,7 @@ def test_a_rule_inherits_the_settings_of_the_policy():
         ([{"level": "None", "omitStages": ["End"]}], "allowed stages are RequestReceived,ResponseStarted,ResponseComplete,Panic"),
     ],
 )  # fmt: skip
-def test_mistakes(rules, message):
+def test_an_invalid_policy_is_rejected(rules, message):
     with pytest.raises(ConfigurationError) as caught:
         policy(*rules)
     assert message in str(caught.value)

@@ -12,7 +12,7 @@ from kube.base.clock import SystemClock
 from tests.apiserver.webhook.servers import answer, serve
 
 
-async def test_full_batches_go_at_once_and_the_rest_at_the_end():
+async def test_full_batches_are_sent_at_once_and_the_rest_at_shutdown():
     async def accept(_):
         return answer()
 
@@ -30,7 +30,7 @@ async def test_full_batches_go_at_once_and_the_rest_at_the_end():
     assert lists[1]["items"][-1] == {"auditID": str(MAX_BATCH + 1)}
 
 
-async def test_large_events_go_at_once_and_those_beyond_the_limit_are_lost(monkeypatch, caplog):
+async def test_large_events_are_sent_at_once_and_dropped_beyond_the_limit(monkeypatch, caplog):
     monkeypatch.setattr("kube.apiserver.audit.webhook.MAX_WAITING_BYTES", 5 << 20)
     arrived = asyncio.Event()
 

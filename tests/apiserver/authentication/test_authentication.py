@@ -96,24 +96,24 @@ async def test_requests_leave_nothing_behind(authority, clock):
     assert not authenticator._remaining.recent
 
 
-async def test_a_certificate_without_a_name_is_nobody(authenticator, clock):
+async def test_a_certificate_without_a_name_authenticates_no_user(authenticator, clock):
     credentials = Credentials(certificate=nameless(clock.now()))
     assert (await authenticator.authenticate(credentials)).username == "system:anonymous"
 
 
-async def test_what_is_no_certificate_is_refused(authenticator):
+async def test_an_invalid_certificate_is_rejected(authenticator):
     with pytest.raises(ApiError):
         await authenticator.authenticate(Credentials(certificate=b"junk"))
 
 
 @pytest.mark.parametrize("header", ["Bearer s3cret", "bearer s3cret", "Bearer s3cret "])
-async def test_a_static_token(authenticator, header):
+async def test_a_static_token_authenticates_its_user(authenticator, header):
     user = await authenticator.authenticate(Credentials(authorization=header))
     assert (user.username, user.groups) == ("admin", ("system:masters", "system:authenticated"))
 
 
 @pytest.mark.parametrize("header", ["Bearer nope", "Bearer s3cre", "Bearer s3cret2"])
-async def test_an_unknown_token_is_refused_in_upstreams_words(authenticator, header, caplog):
+async def test_an_unknown_token_is_rejected_with_upstreams_message(authenticator, header, caplog):
     caplog.set_level(logging.DEBUG, "kube")
     with pytest.raises(ApiError) as caught:
         await authenticator.authenticate(Credentials(authorization=header))
@@ -129,7 +129,7 @@ async def test_an_unknown_token_is_refused_in_upstreams_words(authenticator, hea
 
 
 @pytest.mark.parametrize("header", ["", "Bearer", "Bearer ", "Basic dXNlcjpwYXNz"])
-async def test_nothing_shown_is_anonymous(authenticator, header):
+async def test_a_request_without_credentials_is_anonymous(authenticator, header):
     user = await authenticator.authenticate(Credentials(authorization=header))
     assert (user.username, user.groups) == ("system:anonymous", ("system:unauthenticated",))
 
@@ -150,7 +150,7 @@ class Known:
             raise InvalidCredentialsError("token has expired")
 
 
-async def test_complaints_of_all_authenticators_of_tokens_are_kept():
+async def test_errors_of_all_token_authenticators_are_kept():
     with pytest.raises(InvalidCredentialsError, match="token has expired"):
         await BearerAuthenticator(StaticTokenAuthenticator({"a": ADMIN}), Known()).authenticate_token(
             "expired", ()

@@ -38,7 +38,7 @@ async def user_of(changes, **fields):
     ],
     ids=["plain", "groups", "not expired"],
 )  # fmt: skip
-async def test_accepted(changes, groups):
+async def test_a_valid_bootstrap_token_is_accepted(changes, groups):
     user = await user_of(changes)
     assert (user.username, user.groups) == ("system:bootstrap:abcdef", ("system:bootstrappers", *groups))
 
@@ -57,7 +57,7 @@ async def test_accepted(changes, groups):
         ({}, {"deletion_timestamp": time_from_unix_seconds(1)}),
     ],
 )
-async def test_refused(changes, fields):
+async def test_an_invalid_bootstrap_token_is_rejected(changes, fields):
     assert await user_of(changes, **fields) is None
 
 

@@ -75,12 +75,12 @@ BY_CLAIM = {"username": {"claim": "sub", "prefix": "x:"}}
     ],
     ids=["claim", "email and groups", "expressions"],
 )  # fmt: skip
-async def test_users(provider, client, mappings, username, groups):
+async def test_claims_are_mapped_to_users(provider, client, mappings, username, groups):
     user = await user_of(provider, client, mappings)
     assert (user.username, user.groups) == (username, groups)
 
 
-async def test_the_rest_of_a_user(provider, client):
+async def test_the_uid_and_extra_of_a_user_are_mapped_from_claims(provider, client):
     extra = [{"key": "x.org/role", "valueExpression": "claims.role"}]
     user = await user_of(
         provider, client, {**BY_CLAIM, "uid": {"claim": "aud"}, "extra": extra}, {"jti": "7"}
@@ -109,13 +109,13 @@ async def test_the_rest_of_a_user(provider, client):
         ({}, {"userValidationRules": [{"expression": "!user.username.startsWith('x:')", "message": "no x"}]}, "failed: no x"),
     ],
 )  # fmt: skip
-async def test_refusals(provider, client, claims, more, message):
+async def test_invalid_tokens_are_rejected(provider, client, claims, more, message):
     with pytest.raises(InvalidCredentialsError) as caught:
         await user_of(provider, client, BY_CLAIM, claims, **more)
     assert message in str(caught.value)
 
 
-async def test_another_key_is_refused_and_asked_for_once(provider, client):
+async def test_an_unknown_key_is_rejected_and_fetched_once(provider, client):
     config = configuration(provider, BY_CLAIM)
     tokens = OidcAuthenticator(config, ("ES256",), lambda: client, FakeClock())
     other = jwt.SigningKey(generate_token_signing_key(SeededRandom(2)))
@@ -139,7 +139,7 @@ async def test_another_key_is_refused_and_asked_for_once(provider, client):
     ],
     ids=["empty", "http", "prefix", "syntax", "email", "reserved"],
 )  # fmt: skip
-def test_mistakes_in_the_file(jwts, message):
+def test_errors_in_the_configuration_file_are_reported(jwts, message):
     document = {
         "apiVersion": "apiserver.config.k8s.io/v1",
         "kind": "AuthenticationConfiguration",
@@ -195,7 +195,7 @@ async def test_new_keys_are_found_at_once_but_not_without_limit(provider, client
     assert await rotate(5)
 
 
-async def test_groups_that_another_server_has(provider, client):
+async def test_distributed_group_claims_are_fetched(provider, client):
     mappings = {**BY_CLAIM, "groups": {"claim": "groups", "prefix": ""}}
     source = {"endpoint": f"{provider.url}/groups", "access_token": "secret"}
     claims = {"_claim_names": {"groups": "far"}, "_claim_sources": {"far": source}}

@@ -104,7 +104,7 @@ async def test_tokens_outlive_the_replacement_of_the_signing_key():
         assert (await after.tokens.authenticate_token(token, API)).audiences == API
 
 
-async def test_the_user_of_a_pods_token():
+async def test_a_pod_bound_token_authenticates_its_service_account():
     server = Server()
     token = server.issue(pod=Reference("web", "p"), node=Reference("n1", "n"))
     user = (await server.tokens.authenticate_token(token, API)).user
@@ -123,7 +123,7 @@ async def test_the_user_of_a_pods_token():
     ("seconds", "message"),
     [(661, "has expired"), (-61, "is not valid yet")],
 )
-async def test_a_token_has_a_time(seconds, message):
+async def test_a_token_expires(seconds, message):
     server = Server()
     server.clock.advance(100)
     token = server.issue()
@@ -132,7 +132,7 @@ async def test_a_token_has_a_time(seconds, message):
     assert await server.refusal(token) == f"service account token {message}"
 
 
-async def test_a_token_is_for_its_audiences():
+async def test_a_token_is_valid_only_for_its_audiences():
     server = Server()
     assert await server.refusal(server.issue(("vault",))) == (
         'token audiences ["vault"] is invalid for the target audiences ["api"]'
@@ -145,7 +145,7 @@ BOUND = {"pods": {"pod": Reference("web", "p")}, "secrets": {"secret": Reference
 
 
 @pytest.mark.parametrize("plural", BOUND)
-async def test_a_token_ends_with_its_object(plural):
+async def test_a_token_is_invalid_after_its_bound_object_is_deleted(plural):
     server = Server()
     token = server.issue(**BOUND[plural])
     assert await server.tokens.authenticate_token(token, API)
@@ -168,7 +168,7 @@ async def test_a_token_ends_with_its_object(plural):
     assert await server.refusal(token) == "service account token has been invalidated"
 
 
-async def test_a_token_ends_with_its_account():
+async def test_a_token_is_invalid_after_its_service_account_is_deleted():
     server = Server()
     token = server.issue()
     server.objects["serviceaccounts"] = ServiceAccount(
@@ -180,7 +180,7 @@ async def test_a_token_ends_with_its_account():
 
 
 @pytest.mark.parametrize("token", ["", "a.b.c", "x" * 100, "e30.e30.e30", "..", "é.é.é", "W10.W10.W10"])
-async def test_other_texts_are_left_to_other_authenticators(token):
+async def test_other_tokens_are_left_to_other_authenticators(token):
     assert await Server().tokens.authenticate_token(token, API) is None
 
 

@@ -24,7 +24,7 @@ USERS = {
         "s3cret\tzoë\t7\tdev,ops\rother\tjoe\t8".encode(),
     ],
 )
-def test_the_form_does_not_matter(data: bytes) -> None:
+def test_formatting_variants_of_the_file_are_equivalent(data: bytes) -> None:
     assert parse_token_file(data, "t.csv") == (USERS, ())
 
 

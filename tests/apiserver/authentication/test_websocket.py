@@ -16,7 +16,7 @@ def offer(*values):
 @pytest.mark.parametrize(
     "values", [(f"v4.channel.k8s.io, {PREFIX}YSt_",), (f"{PREFIX}YSt_", "v4.channel.k8s.io")]
 )
-def test_the_token_is_taken_out(values):
+def test_the_token_is_extracted_from_the_subprotocols(values):
     headers = offer(*values)
     assert pop_subprotocol_token(headers) == "Bearer a+\x7f"
     assert headers.getall(HEADER) == ["v4.channel.k8s.io"]

@@ -42,7 +42,7 @@ def complaint(*authorizers):
     return str(caught.value).replace("file.json:1: ", "")
 
 
-def test_a_sound_file(kubeconfig):
+def test_a_valid_file_is_accepted(kubeconfig):
     found = load_configuration(file(RBAC, webhook(kubeconfig, authorizedTTL="1m")))
     assert [each.type for each in found.authorizers] == ["RBAC", "Webhook"]
     assert found.authorizers[1].webhook.authorized_ttl == "1m"
@@ -71,11 +71,11 @@ def test_a_sound_file(kubeconfig):
         ),
     ],
 )  # fmt: skip
-def test_faults(authorizers, message):
+def test_an_invalid_file_is_rejected(authorizers, message):
     assert complaint(*authorizers) == message
 
 
-def test_faults_of_a_webhook(kubeconfig):
+def test_an_invalid_webhook_is_rejected(kubeconfig):
     changes = {"timeout": "31s", "unauthorizedTTL": "-3m", "subjectAccessReviewVersion": "v2"}
     assert complaint(webhook(kubeconfig, **changes)) == (
         '[authorizers[0].timeout: Invalid value: "31s": must be > 0s and <= 30s, '

@@ -25,7 +25,7 @@ MANAGER = UserInfo(username="system:kube-controller-manager", groups=("system:au
 JANE = UserInfo(username="jane", groups=("system:authenticated",))
 
 
-def test_names_are_unique_and_bindings_refer_to_what_is_there():
+def test_role_names_are_unique_and_bindings_refer_to_existing_roles():
     assert len(BY_NAME) == len(OBJECTS)
     assert Counter(obj.kind for obj in OBJECTS) == {
         "ClusterRole": 78,
@@ -74,7 +74,7 @@ def may(user, verb, resource, group="", *, subresource="", namespace="", name=""
         (False, UserInfo(username="system:node:n", groups=("system:nodes",)), "get", "pods", {"namespace": "x"}),
     ],
 )  # fmt: skip
-def test_who_may_do_what(expected, user, verb, resource, more):
+def test_default_roles_grant_the_expected_permissions(expected, user, verb, resource, more):
     assert may(user, verb, resource, **more) is expected
 
 
@@ -84,7 +84,7 @@ def test_who_may_do_what(expected, user, verb, resource, more):
      ("/readyz/etcd", False, False), ("/api", False, True), ("/apis/apps/v1", False, True), ("/openapi/v3", False, True),
      ("/metrics", False, False), ("/", False, False)],
 )  # fmt: skip
-def test_paths(path, anybody, authenticated):
+def test_default_roles_grant_the_expected_non_resource_urls(path, anybody, authenticated):
     for user, expected in ((ANONYMOUS_USER, anybody), (JANE, authenticated)):
         asked = Attributes(user=user, verb="get", path=path, resource_request=False)
         assert (POLICY.authorize(asked).decision is Decision.ALLOW) is expected
@@ -118,14 +118,14 @@ def with_annotations(obj, **annotations):
     return replace(obj, metadata=replace(obj.metadata, annotations=annotations))
 
 
-def test_what_is_there_already_stays():
+def test_reconciliation_keeps_existing_rules():
     for obj in OBJECTS:
         assert reconcile(obj, obj) is None
     more = replace(ROLE, rules=(*ROLE.rules, PolicyRule(verbs=("get",), resources=("x",))))
     assert reconcile(more, ROLE) is None
 
 
-def test_what_is_missing_is_added():
+def test_reconciliation_adds_missing_rules():
     extra = PolicyRule(verbs=("get",), resources=("x",))
     assert reconcile(replace(ROLE, rules=(extra,)), ROLE).rules == (extra, *ROLE.rules)
     other = Subject(kind="User", name="jane")
@@ -145,12 +145,12 @@ def test_an_administrator_may_opt_out():
     assert reconcile(off, ROLE) is None
 
 
-def test_gathered_rules_are_left_to_the_aggregation():
+def test_aggregated_rules_are_left_to_the_aggregation_controller():
     view = BY_NAME["ClusterRole", "", "view"]
     assert reconcile(replace(view, rules=()), view) is None
 
 
-def test_a_binding_to_another_role_is_made_anew():
+def test_a_binding_to_another_role_is_recreated():
     moved = replace(
         BINDING, role_ref=RoleRef(api_group="rbac.authorization.k8s.io", kind="ClusterRole", name="other")
     )

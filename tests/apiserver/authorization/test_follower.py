@@ -68,7 +68,7 @@ async def write(server, verb, obj):
     await asyncio.sleep(0)
 
 
-async def test_the_policy_is_what_the_store_holds(server, follow):
+async def test_the_policy_reflects_the_store(server, follow):
     await write(server, "create", ROLE)
     await write(server, "create", binding("b", "jane"))
     policy = await follow(STALE, binding("s", "joe", "stale"))
@@ -110,7 +110,7 @@ async def until(holds):
             await asyncio.sleep(0.001)
 
 
-async def test_one_role_that_cannot_be_read_takes_nobody_elses(server, follow, store, clock, caplog):
+async def test_an_unreadable_role_does_not_affect_other_roles(server, follow, store, clock, caplog):
     await write(server, "create", ROLE)
     await write(server, "create", binding("b", "jane"))
     policy = await follow()

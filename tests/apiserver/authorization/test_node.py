@@ -118,7 +118,7 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
     "create resourceslices@resource.k8s.io -", "update resourceslices@resource.k8s.io n1", "list resourceslices@resource.k8s.io - spec.nodeName=n1",
     "create podcertificaterequests@certificates.k8s.io -", "list podcertificaterequests@certificates.k8s.io - spec.nodeName=n1",
 ])  # fmt: skip
-async def test_allowed(authorizer, request_):
+async def test_a_node_is_allowed_its_own_requests(authorizer, request_):
     assert (await decide(authorizer, request_)).decision is Decision.ALLOW
 
 
@@ -155,7 +155,7 @@ async def test_allowed(authorizer, request_):
     ("get podcertificaterequests/status@certificates.k8s.io r", "nodes may not access the status subresource of PodCertificateRequests"),
     ("delete podcertificaterequests@certificates.k8s.io r", "nodes may not delete podcertificaterequests"),
 ])  # fmt: skip
-async def test_refused(authorizer, request_, reason):
+async def test_a_node_is_denied_other_requests(authorizer, request_, reason):
     verdict = await decide(authorizer, request_)
     assert (verdict.decision, verdict.reason) == (Decision.NO_OPINION, reason)
 

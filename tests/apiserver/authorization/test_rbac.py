@@ -87,7 +87,7 @@ def rule(verbs="get", groups="", resources="", names="", urls=""):
     ],
     ids=lambda value: "",
 )
-def test_rules(allowed, asked, expected):
+def test_rules_match_requests(allowed, asked, expected):
     assert rule_allows(allowed, asked) is expected
 
 
@@ -169,13 +169,13 @@ class Case:
     ],
     ids=lambda case: case.id,
 )  # fmt: skip
-def test_bindings(case):
+def test_bindings_grant_their_roles_to_subjects(case):
     verdict = RbacPolicy(case.objects).authorize(case.asked)
     assert verdict.decision is (Decision.ALLOW if case.allowed else Decision.NO_OPINION)
     assert verdict.reason == case.reason
 
 
-def test_changes_count_at_once():
+def test_policy_changes_take_effect_at_once():
     policy = RbacPolicy((READER, cluster_binding("b", "reader", USER)))
     assert policy.authorize(ask()).decision is Decision.ALLOW
     policy.set(cluster_binding("b", "reader", GROUP))
@@ -218,7 +218,7 @@ BINDINGS = st.builds(cluster_binding, NAMES, st.just("reader"), SUBJECTS, SUBJEC
 
 
 @given(st.lists(st.tuples(st.booleans(), BINDINGS), max_size=12))
-def test_the_index_is_what_a_fresh_one_would_be(changes):
+def test_the_updated_index_equals_a_rebuilt_one(changes):
     policy, live = RbacPolicy((READER,)), {}
     for put, obj in changes:
         for user in (JANE, ROBOT):
@@ -280,7 +280,7 @@ class Says:
     ],
     ids=["namespace", "cluster", "subresource", "path"],
 )  # fmt: skip
-def test_what_a_user_cannot_do_in_upstreams_words(asked, message):
+def test_a_denial_has_upstreams_message(asked, message):
     assert forbidden_message(asked) == message
 
 
@@ -293,7 +293,7 @@ def test_what_a_user_cannot_do_in_upstreams_words(asked, message):
     ],
     ids=["list", "object with reason", "path"],
 )  # fmt: skip
-async def test_refusals(asked, verdict, message):
+async def test_a_denied_request_raises_forbidden(asked, verdict, message):
     with pytest.raises(ApiError) as refused:
         await authorize_or_raise(Says(verdict), asked)
     status = refused.value.to_status()

@@ -58,7 +58,7 @@ async def webhook():
         await client.aclose()
 
 
-async def test_rights(webhook):
+async def test_a_webhook_authorizes_requests(webhook):
     authorizer = UnionAuthorizer(
         WebhookAuthorizer(webhook.reviewer, WebhookAuthorization(webhook=webhook.webhook), webhook.clock)
     )
@@ -111,7 +111,7 @@ async def test_the_failure_policy_decides_if_a_condition_fails(webhook, denies):
     assert "no such key: resourceAttributes" in verdict.error
 
 
-async def test_tokens(webhook):
+async def test_a_webhook_authenticates_tokens(webhook):
     tokens = WebhookTokenAuthenticator(webhook.reviewer, 120.0, webhook.clock)
     webhook.answers |= {
         "good": {

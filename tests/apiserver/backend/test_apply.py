@@ -181,7 +181,7 @@ class TestOutdatedWebhooks:
     def admission(self):
         return AdmissionChain([Spoiler()])
 
-    async def test_their_entries_are_replaced_with_a_warning(self, call):
+    async def test_invalid_managed_fields_entries_are_replaced_with_a_warning(self, call):
         warnings: list[str] = []
         made = await call("create", {"data": {"k": "v"}}, "a", warnings=warnings)
         assert owners(made) == {"a Update": ".data .data.k"}

@@ -92,21 +92,21 @@ async def test_only_a_strategic_patch_merges_lists(pod, patch):
     assert [(each.name, each.image) for each in result.spec.containers] == [("d", "2")]
 
 
-async def test_what_a_patch_takes_away_is_defaulted_again(pod, patch):
+async def test_a_field_that_a_patch_removes_is_defaulted_again(pod, patch):
     result = await patch(MERGE, '{"spec":{"restartPolicy":null}}', plural="pods")
     assert result.spec.restart_policy == "Always"
 
 
-async def test_a_patch_of_nothing_writes_nothing(made, patch):
+async def test_an_empty_patch_writes_nothing(made, patch):
     assert (await patch(MERGE, "{}")) == made
 
 
-async def test_concurrent_patches_all_count(made, patch):
+async def test_concurrent_patches_are_all_applied(made, patch):
     await asyncio.gather(*(patch(MERGE, f'{{"data":{{"n{i}":"1"}}}}') for i in range(20)))
     assert len((await patch(MERGE, "{}")).data) == 22
 
 
-async def test_a_version_in_the_patch_is_a_condition(made, patch):
+async def test_a_resource_version_in_the_patch_is_a_precondition(made, patch):
     stale = (
         f'{{"metadata":{{"resourceVersion":"{int(made.metadata.resource_version) - 1}"}},"data":{{"k":"n"}}}}'
     )
@@ -288,7 +288,7 @@ class TestFieldValidation:
     ],
     ids=["known kind", "unknown kind", "unknown version"],
 )
-async def test_a_patch_does_not_make_something_else_of_an_object(made, patch, change, why):
+async def test_a_patch_cannot_change_the_identity_of_an_object(made, patch, change, why):
     with pytest.raises(ApiError) as refused:
         await patch(MERGE, change)
     assert (refused.value.code, refused.value.reason) == (422, "Invalid")

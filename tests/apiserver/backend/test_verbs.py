@@ -108,7 +108,7 @@ async def refused(awaitable) -> ApiError:
 
 
 class TestAuthorization:
-    async def test_what_is_asked(self, call, judge):
+    async def test_the_authorizer_gets_the_request_attributes(self, call, judge):
         options = RequestOptions(label_selector="a=b", field_selector="metadata.name=x")
         await call("list", options=options)
         assert judge.asked == [
@@ -123,12 +123,12 @@ class TestAuthorization:
             )
         ]
 
-    async def test_a_namespace_is_in_itself(self, server, call, judge):
+    async def test_a_namespace_is_authorized_within_itself(self, server, call, judge):
         server.install("namespaces")
         await refused(call("get", "kube-system", plural="namespaces", namespace=""))
         assert (judge.asked[0].namespace, judge.asked[0].name) == ("kube-system", "kube-system")
 
-    async def test_a_refusal_comes_before_everything(self, call, judge, plugin):
+    async def test_authorization_is_checked_first(self, call, judge, plugin):
         judge.refused = ("create",)
         error = await refused(call("create", body=config_map()))
         assert error.code == 403
@@ -138,12 +138,12 @@ class TestAuthorization:
         )
         assert not plugin.admitted
 
-    async def test_a_watch_is_asked_for_too(self, verbs, server, judge, sink):
+    async def test_a_watch_is_authorized_too(self, verbs, server, judge, sink):
         judge.refused = ("watch",)
         request = Request(verb="watch", resource=server.row("configmaps"), namespace="default")
         assert (await refused(verbs.watch(request, USER, sink))).code == 403
 
-    async def test_an_update_that_creates_needs_both(self, server, call, judge):
+    async def test_an_update_that_creates_needs_update_and_create_permission(self, server, call, judge):
         server.install("configmaps", created_by_update=True)
         judge.refused = ("create",)
         assert (await refused(call("update", "a", body=config_map()))).code == 403
@@ -200,13 +200,13 @@ class TestVerbs:
         await call("delete", "a", options=RequestOptions(dry_run=True))
         assert (await call("get", "a")).object.metadata.name == "a"
 
-    async def test_a_cascade_that_is_under_way_is_accepted(self, call):
+    async def test_a_cascading_delete_in_progress_returns_accepted(self, call):
         await call("create", body=config_map(finalizers=("x/y",)))
         options = RequestOptions(delete=DeleteOptions(orphan_dependents=False))
         assert (await call("delete", "a", options=options)).accepted
         assert not (await call("delete", "a")).accepted
 
-    async def test_scale(self, server, call):
+    async def test_the_scale_subresource_is_served(self, server, call):
         server.install("deployments", "apps", make=Lenient)
         labels = {"a": "b"}
         spec = DeploymentSpec(
@@ -265,11 +265,11 @@ class TestRefusals:
         assert error.message == "the server does not allow this method on the requested resource"
 
     @pytest.mark.parametrize("more", [{"plural": "pods"}, {"subresource": "nope"}], ids=["kind", "sub"])
-    async def test_what_nothing_serves(self, call, more):
+    async def test_an_unserved_resource_is_rejected(self, call, more):
         error = await refused(call("get", "a", **more))
         assert (error.code, error.message) == (404, "the server could not find the requested resource")
 
-    async def test_another_kind(self, call):
+    async def test_an_object_of_another_kind_is_rejected(self, call):
         error = await refused(call("create", body=Secret(metadata=ObjectMeta(name="a"))))
         assert error.code == 400
         assert "must be of type ConfigMap" in error.message
@@ -285,7 +285,7 @@ class TestRefusals:
         ],
         ids=["name", "namespace"],
     )
-    async def test_an_update_of_something_else(self, call, obj, message):
+    async def test_an_update_with_a_mismatched_object_is_rejected(self, call, obj, message):
         error = await refused(call("update", "a", body=obj))
         assert (error.code, error.message) == (400, message)
 
@@ -295,7 +295,7 @@ class TestRefusals:
 
 
 class TestAdmission:
-    async def test_create(self, call, plugin):
+    async def test_admission_runs_on_create(self, call, plugin):
         result = await call("create", body=config_map("", generate_name="web-"))
         assert result.object.metadata.labels == {"seen": "CREATE"}
         (admitted,), (validated,) = plugin.admitted, plugin.validated
@@ -307,7 +307,7 @@ class TestAdmission:
         assert validated.object.metadata.name == result.object.metadata.name
         assert validated.object.metadata.uid
 
-    async def test_update_sees_what_is_stored(self, call, plugin):
+    async def test_admission_sees_the_stored_object_on_update(self, call, plugin):
         made = (await call("create", body=config_map())).object
         plugin.admitted.clear()
         await call("update", "a", body=replace(made, data={"x": "y"}))
@@ -316,7 +316,7 @@ class TestAdmission:
         assert attributes.old_object == made
         assert attributes.object.data == {"x": "y"}
 
-    async def test_delete_sees_what_is_stored(self, call, plugin):
+    async def test_admission_sees_the_stored_object_on_delete(self, call, plugin):
         made = (await call("create", body=config_map())).object
         plugin.validated.clear()
         await call("delete", "a", options=RequestOptions(delete=DeleteOptions(grace_period_seconds=3)))
@@ -324,7 +324,7 @@ class TestAdmission:
         assert (attributes.operation, attributes.object, attributes.old_object) == ("DELETE", None, made)
         assert attributes.options.delete.grace_period_seconds == 3
 
-    async def test_deletecollection_asks_for_each(self, call, plugin):
+    async def test_deletecollection_runs_admission_for_each_object(self, call, plugin):
         for name in ("a", "b"):
             await call("create", body=config_map(name))
         plugin.validated.clear()
@@ -343,11 +343,11 @@ class TestAdmission:
         await verbs.call(request, USER, [], "kubectl")
         assert plugin.admitted[0].field_manager == manager
 
-    async def test_a_refusal_keeps_things_as_they_are(self, call):
+    async def test_a_denied_request_changes_nothing(self, call):
         assert (await refused(call("create", body=config_map("refused")))).code == 403
         assert not (await call("list")).entries
 
-    async def test_owners_are_kept_once(self, call):
+    async def test_duplicate_owner_references_are_removed(self, call):
         owner = OwnerReference(api_version="v1", kind="Pod", name="p", uid="1")
         warnings: list[str] = []
         body = config_map(owner_references=(owner, owner))
@@ -403,7 +403,7 @@ class TestStoreErrors:
         ],
         ids=["full", "no leader", "time-out"],
     )
-    async def test_what_the_client_is_told(
+    async def test_a_store_error_maps_to_an_api_status(
         self, server, call, monkeypatch, store, error, code, reason, retry
     ):
         async def fails(*_, **__):
@@ -425,7 +425,7 @@ class TestVersions:
         yield verbs
         await verbs.aclose()
 
-    async def test_both_ways(self, server, hpa, sink):
+    async def test_an_autoscaler_is_converted_between_versions_in_both_directions(self, server, hpa, sink):
         rows = {
             version: server.row("horizontalpodautoscalers", "autoscaling", version)
             for version in ("v1", "v2")

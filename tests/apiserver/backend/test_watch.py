@@ -40,7 +40,7 @@ async def turn(clock, seconds):
         await asyncio.sleep(0)
 
 
-async def test_it_ends_when_it_was_asked_to(watch, clock, sink):
+async def test_a_watch_ends_at_its_requested_timeout(watch, clock, sink):
     await watch(sink, timeout_seconds=10, allow_watch_bookmarks=True)
     await turn(clock, 9)
     assert not sink.ends
@@ -49,7 +49,7 @@ async def test_it_ends_when_it_was_asked_to(watch, clock, sink):
     assert sink.ends == [None]
 
 
-async def test_it_ends_even_if_nobody_asked(watch, clock, make_sink):
+async def test_a_watch_without_a_timeout_ends_too(watch, clock, make_sink):
     sinks = [make_sink() for _ in range(5)]
     for each in sinks:
         await watch(each)
@@ -77,20 +77,20 @@ async def test_a_watch_that_was_closed_is_not_closed_again(watch, clock, create,
     assert sink.ends == [None]
 
 
-async def test_selectors_narrow_it(watch, create, sink):
+async def test_selectors_filter_a_watch(watch, create, sink):
     await watch(sink, field_selector="metadata.name!=b")
     for name in ("a", "b", "c"):
         await create(name)
     assert sink.seen == [("ADDED", "a"), ("ADDED", "c")]
 
 
-async def test_a_selector_that_cannot_be_read(watch, sink):
+async def test_an_invalid_selector_is_rejected(watch, sink):
     with pytest.raises(ApiError) as caught:
         await watch(sink, label_selector="a=b=c")
     assert caught.value.code == 400
 
 
-async def test_initial_events_are_there_when_it_has_begun(watch, create, sink):
+async def test_initial_events_are_delivered_when_the_watch_starts(watch, create, sink):
     await create("a")
     await watch(
         sink, send_initial_events=True, allow_watch_bookmarks=True, resource_version_match="NotOlderThan"
@@ -98,7 +98,7 @@ async def test_initial_events_are_there_when_it_has_begun(watch, create, sink):
     assert [event.type for event in sink.events] == ["ADDED", "BOOKMARK"]
 
 
-async def test_one_that_begins_while_the_server_stops_is_over_at_once(watch, server, sink):
+async def test_a_watch_that_starts_during_shutdown_ends_at_once(watch, server, sink):
     await server.verbs.aclose()
     await watch(sink)
     assert sink.ends == [None]

@@ -169,7 +169,7 @@ async def test_the_service_leads_to_every_api_server_whatever_port_it_has(server
     assert await slices(server) == {"kubernetes": ("IPv6", ("2001:db8::1",), 6443)}
 
 
-async def test_an_extension_server_is_told_whom_to_trust(server, bootstrap):
+async def test_the_cas_for_extension_servers_are_published(server, bootstrap):
     """Additions by others stay."""
     await everything(bootstrap)
     found = await get(server, "configmaps", "extension-apiserver-authentication", namespace="kube-system")
@@ -189,7 +189,7 @@ async def test_an_extension_server_is_told_whom_to_trust(server, bootstrap):
     assert found.data["requestheader-group-headers"] == '["X-Remote-Group"]'
 
 
-async def test_what_was_deleted_or_cut_down_comes_back(server, bootstrap):
+async def test_deleted_or_reduced_default_objects_are_restored(server, bootstrap):
     await everything(bootstrap)
     role = await get(server, "clusterroles", "system:kube-scheduler", RBAC)
     await put(server, "update", "clusterroles", replace(role, rules=role.rules[:1]), RBAC)
@@ -201,7 +201,7 @@ async def test_what_was_deleted_or_cut_down_comes_back(server, bootstrap):
     assert (await get(server, "clusterroles", "view", RBAC)).rules
 
 
-async def test_a_binding_to_another_role_is_made_anew(server, bootstrap):
+async def test_a_binding_to_another_role_is_recreated(server, bootstrap):
     await bootstrap.ensure_namespaces()
     other = ClusterRoleBinding(
         metadata=ObjectMeta(name="system:kube-dns"),
@@ -214,7 +214,7 @@ async def test_a_binding_to_another_role_is_made_anew(server, bootstrap):
     ).role_ref.name == "system:kube-dns"
 
 
-async def test_somebody_elses_write_in_between_is_taken_up(server, bootstrap, monkeypatch):
+async def test_a_concurrent_write_is_taken_into_account(server, bootstrap, monkeypatch):
     await everything(bootstrap)
     call, failures = server.verbs.call, [1, 2]
 

@@ -87,7 +87,7 @@ async def test_services_of_earlier_releases_get_their_addresses_at_the_start(ins
     await later.stop()
 
 
-async def test_the_address_of_a_create_that_was_broken_off_is_free_after_a_minute(instance, clock):
+async def test_the_ip_of_an_interrupted_create_is_released_after_a_minute(instance, clock):
     client, storage = client_of(instance), instance.stores["", "services"].storage
     is_written = asyncio.Event()
 

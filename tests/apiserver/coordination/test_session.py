@@ -22,7 +22,7 @@ async def session(store: Store, clock: FakeClock):
     await session.aclose()
 
 
-async def test_a_store_that_is_away_is_asked_again(store, clock, session, monkeypatch):
+async def test_an_unavailable_store_is_retried(store, clock, session, monkeypatch):
     asked = []
     keep_alive = store.keep_alive
 

@@ -20,7 +20,7 @@ from kube.store.local import LocalStore
 NOW = 1_700_000_000.0
 
 
-async def test_it_is_made_once(store: LocalStore) -> None:
+async def test_the_ca_is_created_once(store: LocalStore) -> None:
     first = await load_or_create_stored_ca(store, NOW, SeededRandom(1))
     again = await load_or_create_stored_ca(store, NOW + 86_400, SeededRandom(2))
     assert again.pair == first.pair
@@ -41,7 +41,7 @@ async def test_processes_that_start_at_once_agree(store: LocalStore) -> None:
     [b"", b"{}", b'{"certificate": "x", "key": "y"}', b"\xff"],
     ids=["empty", "fields", "PEM", "JSON"],
 )
-async def test_what_is_none_is_refused_with_its_key(store: LocalStore, value: bytes) -> None:
+async def test_an_invalid_stored_ca_is_rejected_with_its_key(store: LocalStore, value: bytes) -> None:
     await store.put(KEY, value)
     with pytest.raises(CorruptError, match="/kube-actors/pki/ca holds no valid certificate authority"):
         await load_or_create_stored_ca(store, NOW, SeededRandom(1))
@@ -56,7 +56,7 @@ async def test_all_processes_sign_tokens_with_one_key(store: LocalStore) -> None
 
 
 @pytest.mark.parametrize(("years", "is_renewed"), [(1, False), (9, True), (11, True), (-1, True)])
-async def test_a_ten_year_authority_is_renewed_with_its_key(
+async def test_a_ten_year_ca_is_renewed_with_its_key(
     store: LocalStore, monkeypatch: pytest.MonkeyPatch, years: int, is_renewed: bool
 ) -> None:
     year = 365 * 86_400

@@ -40,12 +40,12 @@ async def test_a_bad_token_is_401_without_a_reason(api):
 
 
 @pytest.mark.parametrize("path", ["/healthz", "/livez", "/readyz", "/version", "/version/"])
-async def test_anybody_may_see_health_and_version(api, path):
+async def test_anonymous_users_may_read_health_and_version(api, path):
     assert (await api.get(path, user="")).status == 200
 
 
 @pytest.mark.parametrize("path", ["/api", "/apis", "/metrics", "/", "/readyz/ping", "/openapi/v3"])
-async def test_nobody_else_may_go_without_a_name(api, path):
+async def test_other_paths_deny_anonymous_users(api, path):
     reply = await api.get(path, user="")
     assert reply.status == 403
     assert reply.json["message"] == f'forbidden: User "system:anonymous" cannot get path "{path}"'
@@ -65,12 +65,12 @@ async def test_a_user_without_a_role_is_told_what_it_cannot_do(api):
     assert (await api.get("/api", user="jane")).status == 200
 
 
-async def test_a_strangers_body_is_not_read(api):
+async def test_the_body_of_an_unauthorized_request_is_not_read(api):
     reply = await api.call("POST", CONFIG_MAPS, b"{ this is no JSON", user="jane")
     assert reply.json["message"].startswith('configmaps is forbidden: User "jane" cannot create resource')
 
 
-async def test_what_is_not_served_is_forbidden_before_it_is_not_found(api):
+async def test_an_unserved_resource_gives_403_before_404(api):
     assert (await api.get("/api/v1/frobs", user="jane")).status == 403
     assert (await api.get("/apis/x.io/v1/frobs", user="jane")).status == 403
 
@@ -86,7 +86,7 @@ async def test_a_role_allows_from_the_moment_it_is_bound(api):
     assert [item["metadata"]["name"] for item in named.json["items"]] == ["a"]
 
 
-async def test_impersonation_needs_leave_and_then_is_the_other_user(api):
+async def test_impersonation_needs_permission_and_then_acts_as_the_other_user(api):
     plain = {"Impersonate-User": "system:serviceaccount:default:robot"}
     refused = await api.get(CONFIG_MAPS, user="jane", headers=plain)
     assert refused.json["message"] == (
@@ -144,13 +144,13 @@ async def test_a_made_object_is_refused_to_others(api):
     ("query", "accept", "code"),
     [("", "text/html", 406), ("?limit=x", "*/*", 400), ("?labelSelector=a,=", "*/*", 400)],
 )
-async def test_a_user_without_rights_learns_only_that(api, query, accept, code):
+async def test_an_unauthorized_user_gets_403_before_any_other_error(api, query, accept, code):
     headers = {"Accept": accept}
     assert (await api.get(CONFIG_MAPS + query, user="jane", headers=headers)).status == 403
     assert (await api.get(CONFIG_MAPS + query, headers=headers)).status == code
 
 
-async def test_a_blank_too_many_makes_a_token_void(api):
+async def test_an_extra_space_invalidates_a_token(api):
     reply = await api.get("/version", headers={"Authorization": "Bearer  root"})
     assert "extra space before the bearer token, and is ignored" in reply.headers["Warning"]
     assert (await api.get(CONFIG_MAPS, headers={"Authorization": "Bearer  root"})).status == 403

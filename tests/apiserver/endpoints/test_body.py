@@ -41,7 +41,7 @@ async def read(data, expected=POD, content_type="application/json", validation="
     ],
     ids=["json", "no content type", "kind left out", "empty kind", "yaml"],
 )
-async def test_sound_bodies(data, content_type):
+async def test_valid_bodies_are_decoded(data, content_type):
     pod = await read(data, content_type=content_type)
     assert (pod.kind, pod.api_version, pod.metadata.name) == ("Pod", "v1", "a")
 
@@ -83,7 +83,7 @@ async def test_the_older_version_of_an_eviction_is_read_as_the_newer():
     ],
     ids=["other kind", "other group", "field of an embedded struct", "unknown kind", "unknown version", "other version"],
 )  # fmt: skip
-async def test_other_kinds(data, expected, message):
+async def test_a_body_of_another_kind_is_400(data, expected, message):
     with pytest.raises(ApiError) as caught:
         await read(data, expected)
     assert (caught.value.code, caught.value.message) == (400, message)
@@ -174,14 +174,14 @@ async def test_delete_options(data):
     ],
     ids=["pod", "type", "value"],
 )
-async def test_impossible_delete_options(data, code, message):
+async def test_invalid_delete_options_are_rejected(data, code, message):
     with pytest.raises(ApiError) as caught:
         await READER.read_delete_options(data, "application/json")
     assert caught.value.code == code
     assert caught.value.message.startswith(message)
 
 
-async def test_patches_travel_as_they_are():
+async def test_patches_are_passed_on_unchanged():
     patch = await READER.read_patch(b"[", "application/json-patch+json")
     assert (patch.type, patch.data) == ("application/json-patch+json", b"[")
 
@@ -208,7 +208,7 @@ async def test_long_yaml_does_not_hold_up_the_loop():
         await READER.read_object(long + b"a: [", "application/yaml", POD, "", [])
 
 
-async def test_a_long_configuration_in_yaml_is_parsed_elsewhere():
+async def test_a_long_yaml_apply_configuration_is_parsed_off_the_loop():
     long = b"# " + b"x" * MAX_YAML_BYTES_ON_LOOP + b"\na: 1\na: 2"
     patch = await READER.read_patch(long, "application/apply-patch+yaml")
     assert patch.data == b'{"a":2}'
@@ -222,7 +222,7 @@ async def test_a_long_configuration_in_yaml_is_parsed_elsewhere():
     ["application/json", "application/yaml", "application/vnd.kubernetes.protobuf"],
     ids=["json", "yaml", "protobuf"],
 )
-async def test_more_content_than_users_bring_is_413(content_type):
+async def test_a_body_beyond_the_content_limit_is_413(content_type):
     data = {str(number): "" for number in range(MAX_FIELD_NAMES + 1)}
     body = json.dumps({"kind": "ConfigMap", "apiVersion": "v1", "data": data}).encode()
     if "protobuf" in content_type:
@@ -249,7 +249,7 @@ async def test_pods_and_their_templates_have_a_smaller_limit():
 
 
 @pytest.mark.parametrize("content_type", ["application/merge-patch+json", "application/apply-patch+yaml"])
-async def test_patches_with_more_content_than_users_bring_are_413(content_type):
+async def test_a_patch_beyond_the_content_limit_is_413(content_type):
     body = json.dumps({str(number): "" for number in range(MAX_FIELD_NAMES + 1)}).encode()
     with pytest.raises(ApiError, match="limit is") as caught:
         await READER.read_patch(body, content_type)

@@ -10,7 +10,7 @@ NAMED = [{"name": "gpu", "resourceClaimName": "p-gpu"}]
 
 @pytest.mark.parametrize(("given", "left"), [(None, NAMED), ([], None)], ids=["null", "empty"])
 @pytest.mark.parametrize("method", ["PUT", "PATCH"])
-async def test_only_an_empty_list_clears_them(api, method, given, left):
+async def test_only_an_empty_list_clears_claim_statuses(api, method, given, left):
     spec = {
         "containers": [{"name": "c", "image": "i"}],
         "resourceClaims": [{"name": "gpu", "resourceClaimTemplateName": "gpu"}],

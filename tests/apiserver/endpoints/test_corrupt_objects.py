@@ -61,7 +61,9 @@ def assert_internal(reply):
 class TestReads:
     @pytest.mark.parametrize(("value", "why"), GARBAGE.values(), ids=GARBAGE)
     @pytest.mark.parametrize("cached", [True, False], ids=["while-it-runs", "before-the-cache"])
-    async def test_a_get_says_which_key_and_why(self, api, store, value, why, cached):
+    async def test_a_get_of_a_corrupt_object_names_the_key_and_the_cause(
+        self, api, store, value, why, cached
+    ):
         if cached:
             assert names(await api.get(CONFIG_MAPS)) == []
         await store.put(KEY, value)
@@ -84,7 +86,7 @@ class TestReads:
         assert (cause["reason"], cause["field"]) == ("UnexpectedServerResponse", KEY.decode())
         assert "object not decodable revision=" in cause["message"]
 
-    async def test_of_very_many_some_are_named(self, api, store):
+    async def test_a_list_names_only_some_of_many_corrupt_objects(self, api, store):
         for number in range(MAX_REPORTED_CORRUPT_OBJECTS + 1):
             await store.put(KEY + b"%d" % number, b"garbage")
         causes = (await api.get(CONFIG_MAPS)).json["details"]["causes"]
@@ -99,7 +101,7 @@ class TestReads:
         (cause,) = (await api.get(CONFIG_MAPS)).json["details"]["causes"]
         assert cause["field"] == KEY.decode() + "\\xff"
 
-    async def test_what_it_is_not_part_of_is_served(self, broken):
+    async def test_requests_that_exclude_the_corrupt_object_are_served(self, broken):
         assert names(await broken.get("/api/v1/namespaces/other/configmaps")) == ["o"]
         assert names(await broken.get("/api/v1/namespaces/other/configmaps?resourceVersion=0")) == ["o"]
         assert names(await broken.get(f"{CONFIG_MAPS}?limit=1")) == ["a"]
@@ -125,7 +127,7 @@ class TestWrites:
         assert (patched.status, patched.json["data"]) == (200, {"k": "w"})
         assert (await broken.call("DELETE", f"{CONFIG_MAPS}/a")).status == 200
 
-    async def test_it_is_neither_updated_nor_deleted_nor_created_over(self, broken, store):
+    async def test_a_corrupt_object_cannot_be_updated_deleted_or_overwritten(self, broken, store):
         body = {"metadata": {"name": "x"}}
         assert_internal(await broken.call("PUT", BAD, body))
         patch = {"Content-Type": "application/merge-patch+json"}
@@ -139,7 +141,7 @@ class TestWrites:
 
 
 class TestWatches:
-    async def test_they_end_and_wait_until_it_is_gone(self, api, store, clock, caplog):
+    async def test_watches_end_and_wait_until_the_corrupt_object_is_gone(self, api, store, clock, caplog):
         caplog.set_level(logging.INFO, "kube")
         await api.create("a")
         path = f"{api.url}{CONFIG_MAPS}?watch=true"
@@ -168,7 +170,7 @@ class TestWatches:
             event = json.loads(await asyncio.wait_for(response.content.readline(), 5))
             assert event["object"]["metadata"]["name"] == "b"
 
-    async def test_one_that_would_pass_by_what_it_was_lists_anew(self, api, store):
+    async def test_a_watch_from_before_a_replaced_corrupt_value_gets_410(self, api, store):
         """A valid object has replaced it.
 
         Watches can start now, but not from the time of the invalid value.
@@ -185,7 +187,7 @@ class TestWatches:
 
 class TestUnsafeDeletion:
     @pytest.mark.parametrize("in_body", [True, False], ids=["body", "query"])
-    async def test_it_is_deleted_by_whoever_insists(self, broken, store, in_body):
+    async def test_an_unsafe_delete_removes_a_corrupt_object(self, broken, store, in_body):
         reply = await (
             broken.call("DELETE", BAD, {"kind": "DeleteOptions", "apiVersion": "v1", OPTION: True})
             if in_body
@@ -210,7 +212,7 @@ class TestUnsafeDeletion:
         ("name", "code", "why"),
         [("a", 409, "because the object is decodable from storage"), ("missing", 404, '"missing" not found')],
     )
-    async def test_what_can_be_read_is_not_deleted_so(self, broken, name, code, why, dry_run):
+    async def test_an_unsafe_delete_rejects_a_readable_object(self, broken, name, code, why, dry_run):
         reply = await broken.call("DELETE", f"{CONFIG_MAPS}/{name}", {OPTION: True, "dryRun": dry_run})
         assert reply.status == code
         assert reply.json["message"].endswith(why)
@@ -225,7 +227,7 @@ class TestUnsafeDeletion:
             ("preconditions", {"uid": "u"}),
         ],
     )
-    async def test_it_goes_with_no_other_option(self, broken, store, option, value):
+    async def test_an_unsafe_delete_allows_no_other_option(self, broken, store, option, value):
         reply = await broken.call("DELETE", BAD, {OPTION: True, option: value})
         why = f"{OPTION}: Invalid value: true: cannot be set together with .{option}"
         assert (reply.status, reply.json["message"]) == (
@@ -234,12 +236,12 @@ class TestUnsafeDeletion:
         )
         assert (await store.range(KEY)).kvs
 
-    async def test_not_for_many_at_once(self, broken):
+    async def test_deletecollection_rejects_unsafe_deletion(self, broken):
         reply = await broken.call("DELETE", CONFIG_MAPS, {OPTION: True})
         assert reply.status == 422
         assert "is not allowed with DELETECOLLECTION, try again after removing the option" in reply.text
 
-    async def test_it_needs_a_permission_of_its_own(self, broken, store):
+    async def test_an_unsafe_delete_needs_its_own_permission(self, broken, store):
         def grant(*verbs):
             rule = PolicyRule(verbs=verbs, api_groups=("",), resources=("configmaps",))
             broken.policy.set(Role(metadata=ObjectMeta(name="r", namespace="default"), rules=(rule,)))

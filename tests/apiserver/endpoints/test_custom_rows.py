@@ -73,7 +73,7 @@ def widgets(api) -> None:
 
 
 @pytest.mark.usefixtures("widgets")
-async def test_a_custom_object_lives_a_whole_life(api) -> None:
+async def test_a_custom_object_supports_crud(api) -> None:
     made = await api.call("POST", WIDGETS, {**TYPE, "metadata": {"name": "w"}, "spec": {"colour": "red"}})
     assert made.status == 201, made.text
     assert made.json["spec"] == {"colour": "red", "size": 1}
@@ -134,13 +134,15 @@ async def test_a_body_of_another_version_is_refused(api) -> None:
         ("GET", "/apis/example.com/v2", 404, "404 page not found\n"),
     ],
 )
-async def test_what_is_not_served_is_refused_in_upstreams_words(api, method, path, status, message) -> None:
+async def test_an_unserved_request_is_rejected_with_upstreams_message(
+    api, method, path, status, message
+) -> None:
     answer = await api.call(method, path)
     is_text = message.startswith("404 page")
     assert (answer.status, answer.text if is_text else answer.json["message"]) == (status, message)
 
 
 @pytest.mark.usefixtures("widgets")
-async def test_a_list_always_says_whether_it_goes_on(api) -> None:
+async def test_a_list_always_has_a_continue_field(api) -> None:
     assert (await api.get(WIDGETS)).json["metadata"]["continue"] == ""
     assert (await api.call("HEAD", WIDGETS)).status == 200

@@ -68,7 +68,7 @@ def listed(*names, **more):
     return ListResult(entries=[entry(name) for name in names], resource_version="9", **more)
 
 
-def test_an_object_is_its_shared_bytes():
+def test_an_object_is_served_from_its_shared_encoding():
     one = entry("a")
     body = encoded(ObjectResult(one.object, one))
     assert body == one.encoded + b"\n"
@@ -104,7 +104,7 @@ def test_an_empty_table_has_null_instead_of_rows_where_upstream_does(group, plur
 
 
 @pytest.mark.parametrize("transform", ["", "Table"])
-def test_long_lists_are_indented_and_become_yaml_in_pieces(transform):
+def test_long_lists_are_indented_and_converted_to_yaml_in_chunks(transform):
     items = listed(*(f"p{number}" for number in range(5)))
     items = replace(
         items, entries=[*items.entries, *(entry(f"q{number}", a="x" * 150_000) for number in range(3))]
@@ -136,7 +136,7 @@ def test_strings_that_look_like_other_values_are_quoted_in_yaml():
     assert to_yaml(b'{"data":{"a":"y","b":"1e3"}}') == b'data:\n  a: "y"\n  b: "1e3"\n'
 
 
-def test_a_long_list_comes_in_pieces_and_is_the_same():
+def test_a_long_list_is_the_same_when_sent_in_chunks():
     entries = [entry(f"p{i}", big="x" * 3000) for i in range(300)]
     body = encode_result(ListResult(entries=entries, resource_version="9"), PODS, PLAIN_JSON, "Metadata", NOW)
     pieces = list(body)
@@ -206,7 +206,7 @@ def test_a_table_of_one_object_has_its_version():
 @pytest.mark.parametrize(
     ("include", "kind"), [("Object", "Pod"), ("None", None), ("Metadata", "PartialObjectMetadata")]
 )
-def test_what_rows_carry(include, kind):
+def test_table_rows_include_the_requested_object(include, kind):
     row = json.loads(encoded(listed("a"), TABLE, include))["rows"][0]
     assert (row["object"] and row["object"]["kind"]) == kind
 
@@ -262,7 +262,7 @@ def test_every_kind_prints_even_when_it_is_empty():
             assert len(found.rows[0].cells) == len(found.column_definitions), resource.kind
 
 
-def test_metadata_alone():
+def test_partial_object_metadata_is_served():
     one = entry("a")
     found = json.loads(
         encoded(ObjectResult(one.object, one), ResponseRepresentation(transform="PartialObjectMetadata"))
@@ -281,7 +281,7 @@ def test_metadata_alone():
     [(listed("a"), "PartialObjectMetadata"), (ObjectResult(pod("a")), "PartialObjectMetadataList")],
     ids=["list", "object"],
 )  # fmt: skip
-def test_metadata_of_the_wrong_number_is_406(result, transform):
+def test_partial_metadata_that_mismatches_list_or_object_is_406(result, transform):
     with pytest.raises(ApiError) as caught:
         encoded(result, ResponseRepresentation(transform=transform))
     assert caught.value.code == 406

@@ -107,7 +107,7 @@ def test_the_time_of_webhooks_is_left_out_of_the_service_level():
     }
 
 
-def test_made_up_labels_do_not_fill_the_memory(monkeypatch):
+def test_arbitrary_label_values_do_not_grow_memory(monkeypatch):
     monkeypatch.setattr("kube.base.metrics.MAX_FAMILY_BYTES", 15_000)
     metrics = Metrics()
     requests = RequestMetrics(metrics)

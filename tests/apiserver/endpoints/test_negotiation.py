@@ -45,7 +45,7 @@ METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,app
         ("application/json;q=high", PLAIN_JSON),
     ],
 )  # fmt: skip
-def test_accept(accept, expected):
+def test_the_accept_header_selects_the_format(accept, expected):
     assert negotiate(accept) == expected
 
 
@@ -54,7 +54,7 @@ def test_accept(accept, expected):
     ["text/plain", "application/vnd.kubernetes.protobuf;as=Table;g=meta.k8s.io;v=v1", "application/json;as=Chair;v=v1;g=meta.k8s.io", "application/json;q=0",
      "application/json;as=Table;g=meta.k8s.io", ",", "application/json;stream=x", "application/json;g=meta.k8s.io;v=v1"],
 )  # fmt: skip
-def test_what_cannot_be_had_is_406(accept):
+def test_an_unavailable_format_is_406(accept):
     with pytest.raises(ApiError) as caught:
         negotiate(accept)
     status = caught.value.to_status()
@@ -100,7 +100,7 @@ def test_a_status_is_no_table():
         ("", "Mozilla/5.0 (X11)", True),
     ],
 )
-def test_people_get_indented_json(query, agent, expected):
+def test_browsers_and_curl_get_indented_json(query, agent, expected):
     assert wants_pretty(parse_query(query), agent) is expected
 
 
@@ -108,7 +108,7 @@ def test_people_get_indented_json(query, agent, expected):
     ("content_type", "media"),
     [("", "json"), ("application/json", "json"), ("Application/JSON; charset=utf-8", "json"), ("application/yaml", "yaml"), ("application/vnd.kubernetes.protobuf", "protobuf")],
 )  # fmt: skip
-def test_bodies(content_type, media):
+def test_the_content_type_selects_the_body_format(content_type, media):
     assert request_body_format(content_type) == media
 
 
@@ -124,7 +124,7 @@ def test_other_bodies_are_415(content_type):
     )
 
 
-def test_patches():
+def test_the_content_type_selects_the_patch_type():
     assert parse_patch_type("application/merge-patch+json; charset=utf-8") == "application/merge-patch+json"
     with pytest.raises(ApiError) as caught:
         parse_patch_type("application/json")

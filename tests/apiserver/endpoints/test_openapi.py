@@ -74,7 +74,7 @@ def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
     assert threading.main_thread() not in makers
 
 
-def test_an_old_hash_leads_to_the_present_one(handler):
+def test_a_stale_hash_redirects_to_the_current_one(handler):
     moved = ask(handler, "/openapi/v3/apis/apps/v1?hash=0")
     assert moved.status == 301
     assert ask(handler, dict(moved.headers)["Location"]).status == 200
@@ -82,7 +82,7 @@ def test_an_old_hash_leads_to_the_present_one(handler):
 
 
 @pytest.mark.parametrize("target", ["/openapi/v3/apis/nope/v1", "/openapi/v1", "/openapi", "/version"])
-def test_other_paths_are_somebody_elses(handler, target):
+def test_other_paths_are_not_handled(handler, target):
     assert ask(handler, target) is None
 
 

@@ -15,7 +15,7 @@ from kube.base.chance import SeededRandom
 @pytest.mark.parametrize(
     ("headers", "address"), [({"Host": "10.96.0.1"}, "10.96.0.1"), ({}, "127.0.0.1:6443")]
 )
-def test_the_keys_are_where_the_client_reaches_the_server(headers, address):
+def test_the_jwks_uri_uses_the_address_that_the_client_reached(headers, address):
     issuer = TokenIssuer(SigningKey(generate_token_signing_key(SeededRandom(1))))
     handler = OpenIDMetadataHandler(issuer, lambda: "127.0.0.1:6443")
     answer = handler.serve(HttpRequest("GET", CONFIGURATION, CIMultiDict(headers)))

@@ -12,7 +12,7 @@ VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletec
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_no_query_is_no_options(verb):
+def test_an_empty_query_gives_no_options(verb):
     assert parse_options(verb, {}) is NO_OPTIONS
 
 
@@ -69,7 +69,7 @@ def test_no_query_is_no_options(verb):
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )  # fmt: skip
-def test_parameters(verb, query, expected):
+def test_query_parameters_are_parsed_into_options(verb, query, expected):
     assert parse_options(verb, parse_query(query)) == expected
 
 
@@ -117,7 +117,7 @@ def test_parameters(verb, query, expected):
     ],
     ids=lambda value: value[:40] if isinstance(value, str) else "",
 )  # fmt: skip
-def test_refusals(verb, query, code, message):
+def test_invalid_query_parameters_are_rejected(verb, query, code, message):
     with pytest.raises(ApiError) as caught:
         parse_options(verb, parse_query(query))
     assert (caught.value.code, caught.value.message) == (code, message)

@@ -63,7 +63,7 @@ async def test_aggregated_discovery_has_an_etag(api):
     ] == "APIResourceList"
 
 
-async def test_version(api):
+async def test_the_version_endpoint_is_served(api):
     version = (await api.get("/version")).json
     assert (version["major"], version["minor"], version["gitVersion"]) == ("1", "37", "v1.37.0")
     assert all(isinstance(value, str) for value in version.values())
@@ -75,7 +75,7 @@ async def test_only_get_is_answered(api):
     assert (await api.call("POST", "/healthz")).status == 200
 
 
-async def test_the_index_lists_what_there_is(api):
+async def test_the_index_lists_the_served_paths(api):
     paths = (await api.get("/")).json["paths"]
     assert {"/api/v1", "/apis/apps/v1", "/healthz/ping", "/metrics", "/version", "/readyz"} <= set(paths)
     assert paths == sorted(paths)
@@ -115,7 +115,7 @@ def broken(api):
     return state
 
 
-async def test_health(api, broken):
+async def test_the_health_endpoints_are_served(api, broken):
     assert (await api.get("/readyz")).text == "ok"
     assert (await api.get("/readyz?verbose")).text == (
         "[+]ping ok\n[+]log ok\n[+]etcd ok\n[+]poststarthook/rbac/bootstrap-roles ok\nreadyz check passed\n"
@@ -139,6 +139,6 @@ async def test_health(api, broken):
     assert 'warn: some health checks cannot be excluded: no matches for "nope"\n' in excluded.text
 
 
-def test_a_check_has_a_name_of_its_own(api):
+def test_each_health_check_has_its_own_path(api):
     with pytest.raises(ValueError, match="ping"):
         api.health.add("ping", lambda: "")

@@ -116,7 +116,7 @@ def test_what_is_served(method, path, code):
     assert status.details is not None
 
 
-def test_every_row_of_the_table_is_found_under_its_own_paths():
+def test_every_resource_is_found_under_its_own_paths():
     for resource in TABLE:
         namespace = "x" if resource.namespaced else ""
         for verb, method, name in [

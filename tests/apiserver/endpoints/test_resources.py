@@ -51,7 +51,7 @@ async def test_create_get_list_update_patch_delete(api):
     }  # fmt: skip
 
 
-async def test_yaml_both_ways(api):
+async def test_yaml_is_accepted_and_returned(api):
     made = await api.call(
         "POST", CONFIG_MAPS, b"metadata:\n  name: my\ndata:\n  a: 'b'\n",
         headers={"Content-Type": "application/yaml", "Accept": "application/yaml"},
@@ -84,7 +84,7 @@ async def test_tables_and_metadata(api):
     assert (one.json["kind"], "data" in one.json) == ("PartialObjectMetadata", False)
 
 
-async def test_people_get_indented_json(api):
+async def test_browsers_and_curl_get_indented_json(api):
     await api.create("a")
     assert (await api.get(f"{CONFIG_MAPS}/a", headers={"User-Agent": "curl/8"})).body.startswith(
         b'{\n  "kind"'
@@ -190,7 +190,7 @@ async def test_warnings_are_headers(api):
     assert (strict.status, "strict decoding error" in strict.json["message"]) == (400, True)
 
 
-async def test_long_answers_are_compressed_when_that_is_accepted(api):
+async def test_long_responses_are_compressed_when_that_is_accepted(api):
     for i in range(120):
         await api.create(f"c{i:03}", k="x" * 4000)
     plain = await api.get(CONFIG_MAPS, headers={"Accept-Encoding": "identity"})
@@ -202,7 +202,7 @@ async def test_long_answers_are_compressed_when_that_is_accepted(api):
     assert "Content-Encoding" not in small.headers
 
 
-async def test_every_answer_has_an_audit_id(api):
+async def test_every_response_has_an_audit_id(api):
     given = await api.get("/version", headers={"Audit-ID": "abc"})
     assert given.headers["Audit-Id"] == "abc"
     made = await api.get("/version")
@@ -210,7 +210,7 @@ async def test_every_answer_has_an_audit_id(api):
     assert made.headers["Cache-Control"] == "no-cache, private"
 
 
-async def test_a_writer_without_a_name_is_known_by_its_user_agent(api, monkeypatch):
+async def test_the_field_manager_defaults_to_the_user_agent(api, monkeypatch):
     seen = []
     backend = api.backend
     call = backend.call

@@ -16,7 +16,7 @@ from kube.apiserver.endpoints.warnings import warning_headers
     ],
     ids=["none", "each once", "quotes", "control characters", "not ASCII"],
 )
-def test_warnings(texts, expected):
+def test_warnings_are_encoded_as_headers(texts, expected):
     assert warning_headers(texts) == [("Warning", text) for text in expected]
 
 

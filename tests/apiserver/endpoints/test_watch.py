@@ -65,7 +65,7 @@ def seen(events):
     return [(event["type"], event["object"]["metadata"]["name"]) for event in events]
 
 
-async def test_a_watch_begins_with_the_present_and_goes_on(api, watch):
+async def test_a_watch_sends_the_current_state_and_then_changes(api, watch):
     await api.create("a")
     stream = await watch()
     assert stream.response.headers["Content-Type"] == "application/json"
@@ -86,7 +86,7 @@ async def test_a_watch_begins_with_the_present_and_goes_on(api, watch):
     assert versions == sorted(set(versions))
 
 
-async def test_the_event_of_a_new_namespace_waits_for_no_round(api, watch, monkeypatch):
+async def test_the_event_of_a_new_namespace_is_flushed_at_once(api, watch, monkeypatch):
     stream = await watch("/api/v1/namespaces?watch=1&fieldSelector=metadata.name=shop")
     monkeypatch.setattr(WatchFlusher, "_flush_for_time_slice", lambda _: None)
     await api.call("POST", "/api/v1/namespaces", {"metadata": {"name": "shop"}})
@@ -121,7 +121,7 @@ async def test_a_watch_of_one_name_sees_no_other(api, watch):
     assert seen(await stream.take(1)) == [("ADDED", "b")]
 
 
-async def test_a_watch_ends_after_its_time(api, watch):
+async def test_a_watch_ends_after_its_timeout(api, watch):
     await api.create("a")
     stream = await watch(f"{CONFIG_MAPS}?watch=1&timeoutSeconds=1")
     assert seen(await stream.rest()) == [("ADDED", "a")]
@@ -129,7 +129,7 @@ async def test_a_watch_ends_after_its_time(api, watch):
     assert (await api.get("/healthz")).status == 200
 
 
-async def test_what_a_watch_cannot_ask_for_is_an_answer_of_its_own(api):
+async def test_invalid_watch_options_get_an_error_response(api):
     reply = await api.get(f"{CONFIG_MAPS}?watch=1&resourceVersion=nonsense")
     assert (reply.status, reply.json["kind"]) == (500, "Status")
 
@@ -146,7 +146,7 @@ async def unavailable(api, store):
     return {first["metadata"]["resourceVersion"]: (410, "Expired"), "1000000": (504, "Timeout")}
 
 
-async def test_a_version_that_is_not_there_is_the_only_event_of_a_watch(api, watch, unavailable):
+async def test_an_unavailable_resource_version_is_the_only_event_of_a_watch(api, watch, unavailable):
     for version, error in unavailable.items():
         path = f"{CONFIG_MAPS}?watch=1&resourceVersion={version}"
         assert [fault(event) for event in await (await watch(path)).rest()] == [error]
@@ -339,7 +339,7 @@ async def until(condition):
             await asyncio.sleep(0)
 
 
-async def test_events_of_one_turn_are_one_write():
+async def test_events_of_one_loop_iteration_are_one_write():
     stream, writer = new_stream(), Writer()
     stream.deliver([event("a")])
     stream.on_watch_started(Handle())
@@ -363,7 +363,7 @@ async def test_frames_are_made_once_for_all_streams():
     assert writers[0].frames[0] is writers[1].frames[0]
 
 
-async def test_large_events_are_written_in_several_turns():
+async def test_large_events_are_written_over_several_loop_iterations():
     stream, writer = new_stream(), Writer()
     stream.on_opened(writer, writer.finish)
     stream.on_watch_started(Handle())
@@ -388,7 +388,7 @@ async def test_a_server_that_stops_finishes_the_event_that_it_has_begun():
     assert seen(writer.events) == [("ADDED", "a")]
 
 
-async def test_others_have_turns_while_many_streams_write(monkeypatch):
+async def test_other_tasks_run_while_many_streams_write(monkeypatch):
     """Events that arrive during the first writes cost these streams one more write, and the last none."""
     monkeypatch.setattr(watch_module, "_TIME_SLICE_SECONDS", 0.0)
     monkeypatch.setattr(watch_module, "_TIME_SLICE_PER_EVENT", 0.0)
@@ -494,7 +494,7 @@ async def test_a_congested_stream_goes_on_where_it_stopped():
     assert seen(writer.events) == [("ADDED", "a")]
 
 
-async def test_an_event_that_cannot_be_shown_ends_the_stream(caplog):
+async def test_an_event_that_cannot_be_encoded_ends_the_stream(caplog):
     stream, writer, handle = new_stream(), Writer(), Handle()
     stream.on_opened(writer, writer.finish)
     stream.on_watch_started(handle)
@@ -515,7 +515,7 @@ async def test_a_lost_peer_cancels_the_watch():
     assert (handle.cancelled, writer.frames) == (True, [])
 
 
-async def test_a_watch_that_ends_before_its_stream_is_opened_is_still_told():
+async def test_the_end_of_a_watch_before_its_stream_opens_is_still_reported():
     stream, writer = new_stream(ResponseRepresentation()), Writer()
     stream.closed(None)
     stream.on_watch_started(Handle())

@@ -40,7 +40,7 @@ def test_text_is_the_default(rest: Rest, page: str, accept: str):
     assert b"token-of" not in reply.body
 
 
-def test_objects(rest: Rest):
+def test_zpages_are_served_as_structured_objects(rest: Rest):
     status = rest.get("/statusz", accept=structured("statusz"))
     assert (status["kind"], status["apiVersion"]) == ("Statusz", "config.k8s.io/v1beta1")
     assert {"/flagz", "/livez", "/metrics", "/version"} <= set(status["paths"])

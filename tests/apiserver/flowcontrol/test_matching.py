@@ -38,7 +38,7 @@ ACCOUNTS = ("system:serviceaccounts", *USERS)
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )  # fmt: skip
-def test_the_first_schema_that_matches(request_, schema):
+def test_the_first_matching_flow_schema_is_chosen(request_, schema):
     order = sort_by_precedence(SCHEMAS, NAMES)
     assert next(found.metadata.name for found in order if flow_schema_matches(found, request_)) == schema
 
@@ -48,7 +48,7 @@ def test_the_default_objects_are_valid():
         assert not validate(obj)
 
 
-def test_the_shares_of_the_servers_seats():
+def test_priority_levels_get_their_shares_of_the_seats():
     found = compute_seat_limits(LEVELS)
     assert {name: (limit.nominal, limit.lower) for name, limit in found.items()} == {
         "exempt": (0, 0),

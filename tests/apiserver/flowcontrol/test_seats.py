@@ -39,7 +39,7 @@ def test_unused_seats_are_lent_but_not_those_below_the_lower_limit():
     assert take_all(seats, levels["a"]) == 1
 
 
-def test_a_limit_on_borrowing():
+def test_the_borrowing_limit_is_enforced():
     seats = SeatAllocator()
     levels = seats.configure([level("a", 1, lendable=100), level("b", 1, borrowing=10)])
     assert take_all(seats, levels["b"]) == SERVER_SEATS // 2 * 11 // 10
@@ -82,7 +82,7 @@ async def test_a_full_queue_takes_no_request():
 
 
 @pytest.mark.parametrize(("queues", "hand"), [(1, 1), (64, 6), (8, 8)])
-def test_a_hand_has_different_queues(queues, hand):
+def test_a_shuffle_sharding_hand_has_distinct_queues(queues, hand):
     found = shuffle_shard("flow", queues, hand)
     assert len(set(found)) == hand
     assert set(found) <= set(range(queues))

@@ -7,7 +7,7 @@ from kube.apiserver.http.framing import encode_response_head
 NOW = 1_700_000_000.5
 
 
-def test_the_head_of_an_answer():
+def test_the_status_line_and_headers_are_encoded():
     written = encode_response_head(
         201, "application/json", [("Audit-Id", "7")], length=3, close=False, now=NOW
     )
@@ -26,7 +26,7 @@ def test_the_head_of_an_answer():
     assert written.endswith(b"\r\n\r\n")
 
 
-def test_an_answer_may_be_cacheable_chunked_and_the_last():
+def test_a_response_may_be_cacheable_chunked_and_closing():
     written = encode_response_head(200, "", [("Cache-Control", "public")], length=None, close=True, now=NOW)
     assert written.count(b"Cache-Control") == 1
     assert b"Transfer-Encoding: chunked\r\n" in written
@@ -35,10 +35,10 @@ def test_an_answer_may_be_cacheable_chunked_and_the_last():
 
 
 @pytest.mark.parametrize("status", [204, 304])
-def test_what_has_no_body_has_no_length(status):
+def test_a_response_without_a_body_has_no_content_length(status):
     assert b"Content-Length" not in encode_response_head(status, "", (), length=0, close=False, now=NOW)
 
 
-def test_a_field_cannot_end_its_line():
+def test_a_header_value_cannot_contain_a_line_break():
     with pytest.raises(ValueError, match="Audit-Id"):
         encode_response_head(200, "", [("Audit-Id", "a\r\nSet-Cookie: b")], length=0, close=False, now=NOW)

@@ -34,7 +34,7 @@ def test_each_list_is_found(kind, path):
     assert pop_explicit_empty_lists(absent, ALWAYS_SERIALIZED_LISTS[kind]) == (absent, [])
 
 
-async def test_the_last_client_that_gave_it_is_its_owner(api):
+async def test_the_last_client_that_set_a_list_is_its_field_manager(api):
     def owners(role):
         return {entry.manager: json.loads(bytes(entry.fields_v1)) for entry in role.metadata.managed_fields}
 

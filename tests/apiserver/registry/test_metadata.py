@@ -15,11 +15,11 @@ def config_map(**meta) -> ConfigMap:
 @pytest.mark.parametrize(
     ("held", "asked", "result"), [("", "a", "a"), ("a", "a", "a"), ("a", "", ""), ("", "", "")]
 )
-def test_an_object_is_where_its_request_is(held, asked, result):
+def test_an_object_gets_the_namespace_of_its_request(held, asked, result):
     assert with_namespace(config_map(namespace=held), asked).metadata.namespace == result
 
 
-def test_another_namespace():
+def test_a_mismatched_namespace_is_rejected():
     with pytest.raises(ApiError, match="does not match the namespace sent on the request"):
         with_namespace(config_map(namespace="b"), "a")
 
@@ -31,7 +31,7 @@ def test_another_namespace():
         ("", "the name of the object (a based on URL) was undeterminable: name must be provided"),
     ],
 )
-def test_another_name(held, message):
+def test_a_mismatched_name_is_rejected(held, message):
     check_name_matches_url(config_map(name="a"), "a")
     with pytest.raises(ApiError) as caught:
         check_name_matches_url(config_map(name=held), "a")
@@ -42,7 +42,7 @@ def owner(uid: str, kind: str = "Pod") -> OwnerReference:
     return OwnerReference(api_version="v1", kind=kind, name="o", uid=uid)
 
 
-def test_owners_are_kept_once_and_the_user_is_told():
+def test_duplicate_owner_references_are_removed_with_a_warning():
     warnings: list[str] = []
     obj = config_map(owner_references=(owner("1"), owner("2"), owner("1")))
     result = without_duplicate_owners(obj, warnings, after_admission=False)
@@ -59,7 +59,7 @@ def test_different_references_to_one_owner_are_no_duplicates():
     assert without_duplicate_owners(obj, [], after_admission=True) is obj
 
 
-def test_many_owners_take_no_longer_each():
+def test_owner_references_are_processed_in_linear_time():
     owners = tuple(OwnerReference(name=str(number), uid=str(number)) for number in range(20_000))
     obj = config_map(owner_references=(*owners, owners[0]))
     assert without_duplicate_owners(obj, [], after_admission=False).metadata.owner_references == owners

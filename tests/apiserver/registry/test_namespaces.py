@@ -18,7 +18,7 @@ async def finalize(api, name="team", *finalizers):
     return await api.update(replace(held, spec=NamespaceSpec(finalizers=finalizers)), subresource="finalize")
 
 
-async def test_a_new_namespace(namespace):
+async def test_a_new_namespace_gets_its_system_fields(namespace):
     assert namespace.status.phase == "Active"
     assert namespace.spec.finalizers == ("kubernetes",)
     assert namespace.metadata.labels == {"kubernetes.io/metadata.name": "team"}
@@ -62,7 +62,7 @@ async def test_a_namespace_that_is_not_deleted_stays_without_finalizers(bare_api
     assert await bare_api.call("list", Namespace) == []
 
 
-async def test_finalizers_of_its_metadata_hold_it_as_well(bare_api, namespace):
+async def test_metadata_finalizers_also_block_namespace_deletion(bare_api, namespace):
     await bare_api.update(
         replace(namespace, metadata=replace(namespace.metadata, finalizers=("example.com/hold",)))
     )
@@ -88,7 +88,7 @@ async def test_deletion_of_another_namespace_of_that_name(bare_api, namespace):
     assert refused.value.code == 409
 
 
-async def test_a_dry_deletion_leaves_it_active(bare_api, namespace):
+async def test_a_dry_run_deletion_leaves_a_namespace_active(bare_api, namespace):
     await bare_api.delete(Namespace, "team", dry_run=("All",))
     assert (await bare_api.get(Namespace, "team")).status.phase == "Active"
 

@@ -69,7 +69,7 @@ def meta(name="a", **more):
     return ObjectMeta(name=name, namespace="default", **more)
 
 
-async def test_a_node_comes_with_its_status_and_changes_it_apart(api):
+async def test_a_node_is_created_with_its_status_which_is_updated_separately(api):
     status = NodeStatus(capacity={"cpu": Quantity("4")})
     made = await api.create(Node(metadata=ObjectMeta(name="n"), status=status))
     assert made.status.capacity == {"cpu": "4"}
@@ -87,7 +87,7 @@ async def test_an_immutable_object_cannot_be_made_mutable(api, kind):
     assert refused.value.code == 422
 
 
-async def test_a_claim_is_pending_and_names_its_source_twice(api):
+async def test_a_new_pvc_is_pending_and_has_both_data_source_fields(api):
     source = TypedLocalObjectReference(kind="PersistentVolumeClaim", name="old")
     spec = PersistentVolumeClaimSpec(
         access_modes=("ReadWriteOnce",),
@@ -99,7 +99,7 @@ async def test_a_claim_is_pending_and_names_its_source_twice(api):
     assert made.spec.data_source_ref.name == "old"
 
 
-async def test_a_volume_tells_when_its_phase_has_changed(api, clock):
+async def test_a_volume_records_its_last_phase_transition_time(api, clock):
     spec = PersistentVolumeSpec(
         capacity={"storage": Quantity("1Gi")},
         access_modes=("ReadWriteOnce",),
@@ -139,7 +139,7 @@ async def test_a_put_does_not_create_a_config_map(api):
     assert is_not_found(refused.value)
 
 
-async def test_some_kinds_insist_on_a_version(api):
+async def test_some_kinds_require_a_resource_version_on_update(api):
     await api.create(PodDisruptionBudget(metadata=meta()))
     with pytest.raises(ApiError, match="must be specified for an update"):
         await api.update(PodDisruptionBudget(metadata=meta()))
@@ -213,7 +213,7 @@ async def test_a_certificate_request_must_be_well_formed(api):
         await api.create(CertificateSigningRequest(metadata=ObjectMeta(name="a"), spec=spec))
 
 
-async def test_the_server_says_who_asks_for_a_certificate(api):
+async def test_the_server_sets_the_requester_of_a_csr(api):
     spec = CertificateSigningRequestSpec(
         request=build_request(),
         signer_name="example.com/s",
@@ -238,7 +238,7 @@ async def test_the_server_says_who_asks_for_a_certificate(api):
     assert same.spec == held.spec
 
 
-async def test_the_time_of_a_taint_is_that_of_its_effect(api, clock):
+async def test_the_time_added_of_a_taint_follows_its_effect(api, clock):
     taint = DeviceTaint(key="broken", effect="None")
     made = await api.create(
         DeviceTaintRule(metadata=ObjectMeta(name="r"), spec=DeviceTaintRuleSpec(taint=taint))
@@ -305,7 +305,7 @@ async def test_only_the_names_of_an_accounts_secrets_count(api):
     assert (await api.update(replace(made, secrets=(secret,)))).secrets == made.secrets
 
 
-async def test_what_no_version_takes_any_more_is_dropped(api):
+async def test_fields_that_no_version_accepts_any_more_are_dropped(api):
     endpoint = Endpoint(addresses=("10.0.0.1",), deprecated_topology={"a": "b"})
     made = await api.create(EndpointSlice(metadata=meta(), address_type="IPv4", endpoints=(endpoint,)))
     assert not made.endpoints[0].deprecated_topology

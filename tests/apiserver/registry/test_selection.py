@@ -32,7 +32,7 @@ def compiled(selectors, namespace="", name="", labels="", fields=""):
     return selectors.compile(namespace, name, labels, fields)
 
 
-def test_nothing_selects_everything(pods):
+def test_empty_selectors_select_everything(pods):
     assert compiled(pods) is EVERYTHING
     assert compiled(pods, "a").selects_whole_namespace
 
@@ -58,7 +58,7 @@ def test_labels_and_fields(pods, labels, fields, matches):
     assert compiled(pods, labels=labels, fields=fields).matches(POD) is matches
 
 
-def test_what_a_key_says_is_not_asked_again(pods):
+def test_a_field_implied_by_the_key_is_not_filtered_again(pods):
     selection = compiled(pods, "a", fields="metadata.name=p")
     assert (selection.namespace, selection.name, selection.matches) == ("a", "p", None)
 
@@ -74,7 +74,7 @@ def test_a_name_without_a_namespace_is_a_filter(pods):
     assert selection.matches(POD)
 
 
-def test_another_namespace_than_the_paths_selects_nothing(pods):
+def test_a_namespace_field_that_differs_from_the_path_selects_nothing(pods):
     selection = compiled(pods, "b", fields="metadata.namespace=a")
     assert selection.namespace == "b"
     assert not selection.matches(Pod(metadata=ObjectMeta(name="p", namespace="b")))
@@ -88,7 +88,7 @@ def test_an_indexed_field_leaves_only_the_rest_to_judge(pods):
     assert not selection.residual(POD)
 
 
-def test_a_difference_uses_no_index(pods):
+def test_an_inequality_selector_uses_no_index(pods):
     assert compiled(pods, fields="spec.nodeName!=n1").index is None
 
 
@@ -114,7 +114,7 @@ def test_the_name_of_the_path_must_agree(pods):
     ],
     ids=["labels", "fields", "unknown field"],
 )
-def test_what_cannot_be_read_is_a_bad_request(pods, labels, fields, message):
+def test_an_invalid_selector_is_a_bad_request(pods, labels, fields, message):
     with pytest.raises(ApiError) as caught:
         compiled(pods, labels=labels, fields=fields)
     assert caught.value.code == 400

@@ -44,7 +44,7 @@ def change(function):
 
 
 class TestCreate:
-    async def test_system_fields_are_the_servers(self, configmaps, ctx, config_map):
+    async def test_the_server_sets_the_system_fields(self, configmaps, ctx, config_map):
         obj = config_map(
             uid="mine",
             creation_timestamp=time_from_unix_seconds(1),
@@ -65,27 +65,27 @@ class TestCreate:
         assert (meta.namespace, meta.resource_version) == ("default", str(result.entry.revision))
 
     @pytest.mark.parametrize("version", ["0", "v1", "-5", "99999999999999999999"])
-    async def test_a_version_that_cannot_be_one_is_ignored(self, configmaps, ctx, config_map, version):
+    async def test_create_ignores_an_unparsable_resource_version(self, configmaps, ctx, config_map, version):
         result = await configmaps.create(ctx, config_map(resource_version=version))
         assert result.object.metadata.resource_version == str(result.entry.revision)
 
-    async def test_a_version_is_refused(self, configmaps, ctx, config_map):
+    async def test_create_rejects_a_resource_version(self, configmaps, ctx, config_map):
         with pytest.raises(ApiError, match="resourceVersion should not be set on objects to be created"):
             await configmaps.create(ctx, config_map(resource_version="5"))
 
-    async def test_a_name_that_is_taken(self, configmaps, ctx, config_map):
+    async def test_create_rejects_an_existing_name(self, configmaps, ctx, config_map):
         await configmaps.create(ctx, config_map())
         with pytest.raises(ApiError, match=r'^configmaps "a" already exists$') as caught:
             await configmaps.create(ctx, config_map())
         assert (caught.value.code, caught.value.reason) == (409, "AlreadyExists")
 
-    async def test_a_name_that_is_taken_by_what_is_going(self, configmaps, ctx, config_map):
+    async def test_create_rejects_the_name_of_a_terminating_object(self, configmaps, ctx, config_map):
         await configmaps.create(ctx, config_map(finalizers=("x/y",)))
         await configmaps.delete(ctx, "a", DeleteOptions())
         with pytest.raises(ApiError, match=r'^object is being deleted: configmaps "a" already exists$'):
             await configmaps.create(ctx, config_map())
 
-    async def test_another_namespace(self, configmaps, ctx, config_map):
+    async def test_create_rejects_a_mismatched_namespace(self, configmaps, ctx, config_map):
         message = "the namespace of the provided object does not match the namespace sent on the request"
         with pytest.raises(ApiError, match=message) as caught:
             await configmaps.create(ctx, config_map(namespace="other"))
@@ -98,7 +98,7 @@ class TestCreate:
         assert result.object.metadata.namespace == ""
         assert result.entry.key == b"/registry/minions/n"
 
-    async def test_no_name(self, configmaps, ctx, config_map):
+    async def test_create_requires_a_name(self, configmaps, ctx, config_map):
         with pytest.raises(ApiError) as caught:
             await configmaps.create(ctx, config_map(""))
         assert caught.value.code == 422
@@ -128,12 +128,12 @@ class TestGenerateName:
     def resource(self, server):
         return server.install("configmaps", make=Names)
 
-    async def test_a_name_is_made(self, configmaps, ctx, config_map):
+    async def test_a_name_is_generated(self, configmaps, ctx, config_map):
         result = await configmaps.create(ctx, config_map("", generate_name="web-"))
         assert result.object.metadata.name.startswith("web-")
         assert len(result.object.metadata.name) == 9
 
-    async def test_a_taken_name_is_replaced(self, resource, ctx, config_map):
+    async def test_a_generated_name_that_collides_is_replaced(self, resource, ctx, config_map):
         await resource.create(ctx, config_map("web-1"))
         resource.strategy.given = ["1", "1", "2"]
         result = await resource.create(ctx, config_map("", generate_name="web-"))
@@ -150,7 +150,7 @@ class TestGenerateName:
 
 
 class TestGet:
-    async def test_nothing(self, configmaps, ctx):
+    async def test_get_of_a_missing_object_is_not_found(self, configmaps, ctx):
         with pytest.raises(ApiError, match=r'^configmaps "a" not found$') as caught:
             await configmaps.get(ctx, "a")
         assert caught.value.code == 404
@@ -166,7 +166,9 @@ class TestGet:
         ],
         ids=["namespace", "name", "slash", "dots"],
     )
-    async def test_what_makes_no_key(self, configmaps, context, namespace, name, message):
+    async def test_a_name_that_is_no_valid_key_is_rejected(
+        self, configmaps, context, namespace, name, message
+    ):
         with pytest.raises(ApiError) as caught:
             await configmaps.get(context(namespace=namespace), name)
         assert (caught.value.code, caught.value.message) == (400, message)
@@ -177,18 +179,18 @@ class TestUpdate:
     async def made(self, configmaps, ctx, config_map):
         return (await configmaps.create(ctx, config_map())).object
 
-    async def test_a_new_version(self, configmaps, ctx, made):
+    async def test_an_update_gets_a_new_resource_version(self, configmaps, ctx, made):
         result = await configmaps.update(ctx, "a", to(replace(made, data={"x": "y"})))
         assert not result.created
         assert result.object.data == {"x": "y"}
         assert int(result.object.metadata.resource_version) > int(made.metadata.resource_version)
         assert (await configmaps.get(ctx, "a")).object == result.object
 
-    async def test_the_same_again_writes_nothing(self, configmaps, ctx, made):
+    async def test_an_unchanged_update_writes_nothing(self, configmaps, ctx, made):
         result = await configmaps.update(ctx, "a", to(made))
         assert result.object == made
 
-    async def test_a_stale_version(self, configmaps, ctx, made):
+    async def test_a_stale_resource_version_conflicts(self, configmaps, ctx, made):
         await configmaps.update(ctx, "a", to(replace(made, data={"x": "y"})))
         message = (
             'Operation cannot be fulfilled on configmaps "a": the object has been modified; '
@@ -204,7 +206,7 @@ class TestUpdate:
         late = with_meta(replace(made, data={"x": "z"}), resource_version=version)
         assert (await configmaps.update(ctx, "a", to(late))).object.data == {"x": "z"}
 
-    async def test_a_kind_that_insists_on_a_version(self, server, ctx, config_map):
+    async def test_a_kind_can_require_a_resource_version_on_update(self, server, ctx, config_map):
         store = server.install("configmaps", needs_version=True)
         made = (await store.create(ctx, config_map())).object
         with pytest.raises(ApiError) as caught:
@@ -215,13 +217,13 @@ class TestUpdate:
             "must be specified for an update"
         )
 
-    async def test_another_uid(self, configmaps, ctx, made):
+    async def test_an_update_with_another_uid_is_rejected(self, configmaps, ctx, made):
         other = with_meta(made, uid="other", resource_version="")
         with pytest.raises(ApiError, match="Precondition failed: UID in precondition: other") as caught:
             await configmaps.update(ctx, "a", to(other), preconditions=Preconditions(uid="other"))
         assert caught.value.code == 409
 
-    async def test_what_cannot_change_does_not(self, configmaps, ctx, made):
+    async def test_an_update_keeps_immutable_metadata(self, configmaps, ctx, made):
         wanted = with_meta(
             made, uid="", generation=9, creation_timestamp=None, self_link="/x", labels={"a": "b"}
         )
@@ -251,7 +253,7 @@ class TestUpdate:
         assert result.object.data == {"other": "1", "mine": "1"}
         assert validated[-1] == ({"other": "1", "mine": "1"}, {"other": "1"})
 
-    async def test_nothing_there(self, configmaps, ctx, config_map):
+    async def test_update_of_a_missing_object_is_not_found(self, configmaps, ctx, config_map):
         with pytest.raises(ApiError, match='configmaps "b" not found'):
             await configmaps.update(ctx, "b", to(config_map("b")))
 
@@ -281,7 +283,7 @@ class TestDryRun:
     def dry(self, context):
         return context(dry_run=True)
 
-    async def test_create(self, configmaps, ctx, dry, config_map):
+    async def test_a_dry_run_create_stores_nothing(self, configmaps, ctx, dry, config_map):
         result = await configmaps.create(dry, config_map())
         assert result.object.metadata.uid
         assert result.object.metadata.resource_version == ""
@@ -291,7 +293,7 @@ class TestDryRun:
         with pytest.raises(ApiError, match="already exists"):
             await configmaps.create(dry, config_map())
 
-    async def test_update(self, configmaps, ctx, dry, config_map):
+    async def test_a_dry_run_update_stores_nothing(self, configmaps, ctx, dry, config_map):
         made = (await configmaps.create(ctx, config_map())).object
         result = await configmaps.update(dry, "a", to(replace(made, data={"x": "y"})))
         assert result.object == replace(made, data={"x": "y"})
@@ -300,13 +302,13 @@ class TestDryRun:
             await configmaps.update(dry, "a", to(with_meta(made, resource_version="1")))
 
     @pytest.mark.parametrize("finalizers", [(), ("x/y",)], ids=["free", "held"])
-    async def test_delete(self, configmaps, ctx, dry, config_map, finalizers):
+    async def test_a_dry_run_delete_removes_nothing(self, configmaps, ctx, dry, config_map, finalizers):
         made = (await configmaps.create(ctx, config_map(finalizers=finalizers))).object
         _, gone = await configmaps.delete(dry, "a", DeleteOptions(dry_run=("All",)))
         assert gone is not bool(finalizers)
         assert (await configmaps.get(ctx, "a")).object == made
 
-    async def test_delete_collection(self, configmaps, ctx, dry, config_map):
+    async def test_a_dry_run_delete_collection_removes_nothing(self, configmaps, ctx, dry, config_map):
         await configmaps.create(ctx, config_map())
         result = await configmaps.delete_collection(dry, DeleteOptions(), ListOptions())
         assert len(result.entries) == 1
@@ -336,19 +338,19 @@ class TestAllocate:
     def resource(self, server):
         return server.install("configmaps", make=Ledger)
 
-    async def test_success_keeps(self, resource, ctx, config_map):
+    async def test_a_successful_write_keeps_its_reservations(self, resource, ctx, config_map):
         result = await resource.create(ctx, config_map())
         assert result.object.data == {"number": "0"}
         assert resource.strategy.log == ["take 0"]
 
-    async def test_failure_gives_back(self, resource, ctx, config_map):
+    async def test_a_failed_write_releases_its_reservations(self, resource, ctx, config_map):
         await resource.create(ctx, config_map())
         resource.strategy.log.clear()
         with pytest.raises(ApiError):
             await resource.create(ctx, config_map())
         assert resource.strategy.log == ["take 0", "give back 0"]
 
-    async def test_a_dry_run_gives_back(self, resource, ctx, config_map):
+    async def test_a_dry_run_releases_its_reservations(self, resource, ctx, config_map):
         made = (await resource.create(ctx, config_map("known"))).object
         resource.strategy.log.clear()
         dry = replace(ctx, dry_run=True)
@@ -357,7 +359,9 @@ class TestAllocate:
         assert resource.strategy.log == ["take 0", "give back 0", "take 2", "give back 2"]
 
     @pytest.mark.parametrize("error", [RequestTimeoutError, asyncio.CancelledError])
-    async def test_what_may_have_been_written_is_kept(self, resource, ctx, config_map, monkeypatch, error):
+    async def test_a_write_with_an_unknown_outcome_keeps_its_reservations(
+        self, resource, ctx, config_map, monkeypatch, error
+    ):
         made = (await resource.create(ctx, config_map("known"))).object
         resource.strategy.log.clear()
 
@@ -371,7 +375,7 @@ class TestAllocate:
             await resource.update(ctx, "known", to(replace(made, data={"x": "y"})))
         assert resource.strategy.log == ["take 0", "take 1"]
 
-    async def test_an_object_that_is_too_large_gives_back(self, resource, ctx, config_map, monkeypatch):
+    async def test_a_too_large_object_releases_its_reservations(self, resource, ctx, config_map, monkeypatch):
         """It may be written again without its managed fields, and then takes again."""
 
         async def refuse(*_, **__):
@@ -382,7 +386,7 @@ class TestAllocate:
             await resource.create(ctx, config_map())
         assert resource.strategy.log == ["take 0", "give back 0"]
 
-    async def test_a_fault_before_the_write_gives_back(self, resource, ctx, config_map):
+    async def test_an_error_before_the_write_releases_the_reservations(self, resource, ctx, config_map):
         made = (await resource.create(ctx, config_map("known"))).object
         resource.strategy.log.clear()
 
@@ -395,7 +399,7 @@ class TestAllocate:
             await resource.update(ctx, "known", to(replace(made, data={"x": "y"})), fail)
         assert resource.strategy.log == ["take 0", "give back 0", "take 2", "give back 2"]
 
-    async def test_a_lost_race_gives_back_before_it_takes_again(self, resource, ctx, config_map):
+    async def test_a_lost_race_releases_its_reservations_before_the_retry(self, resource, ctx, config_map):
         made = (await resource.create(ctx, config_map())).object
         resource.strategy.log.clear()
         raced = []
@@ -445,7 +449,7 @@ class TestRacesOfDeletion:
         held = (await configmaps.get(ctx, "a")).object.metadata
         assert (held.finalizers, held.deletion_timestamp) == (("x/y",), time_from_unix_seconds(ctx.now))
 
-    async def test_the_last_finalizer_takes_nobody_elses_object_with_it(
+    async def test_removing_the_last_finalizer_does_not_delete_another_object(
         self, configmaps, ctx, config_map, monkeypatch
     ):
         """Two updates remove the finalizer.

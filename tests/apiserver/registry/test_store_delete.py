@@ -52,7 +52,7 @@ class Graceful(Strategy):
 
 
 class TestDelete:
-    async def test_at_once(self, configmaps, ctx, config_map):
+    async def test_an_object_without_finalizers_is_deleted_at_once(self, configmaps, ctx, config_map):
         made = (await configmaps.create(ctx, config_map())).object
         result, gone = await configmaps.delete(ctx, "a", DeleteOptions())
         assert gone
@@ -67,7 +67,7 @@ class TestDelete:
         with pytest.raises(ApiError, match="not found"):
             await configmaps.delete(ctx, "a", DeleteOptions())
 
-    async def test_kinds_that_answer_with_the_object(self, server, context):
+    async def test_some_kinds_return_the_deleted_object(self, server, context):
         accounts = server.install("serviceaccounts")
         ctx = context("serviceaccounts")
         await accounts.create(ctx, accounts.resource.type(metadata=_meta("a")))
@@ -107,7 +107,7 @@ class TestDelete:
         with pytest.raises(ApiError, match="not found"):
             await configmaps.get(ctx, "a")
 
-    async def test_finalizers_keep_it(self, configmaps, ctx, config_map):
+    async def test_finalizers_block_the_deletion(self, configmaps, ctx, config_map):
         await configmaps.create(ctx, config_map(finalizers=("x/y",)))
         result, gone = await configmaps.delete(ctx, "a", DeleteOptions())
         meta = result.object.metadata
@@ -120,7 +120,9 @@ class TestDelete:
         assert not gone
         assert again.object == result.object
 
-    async def test_the_last_finalizer_completes_it(self, configmaps, ctx, config_map, sink, server):
+    async def test_removing_the_last_finalizer_completes_the_deletion(
+        self, configmaps, ctx, config_map, sink, server
+    ):
         await configmaps.create(ctx, config_map(finalizers=("x/y", "x/z")))
         await configmaps.delete(ctx, "a", DeleteOptions())
         first = change(lambda old: with_meta(old, finalizers=("x/z",)))
@@ -153,11 +155,11 @@ class TestDelete:
         [DeleteOptions(propagation_policy="Background"), DeleteOptions(orphan_dependents=False)],
         ids=["background", "orphanDependents"],
     )
-    async def test_background_waits_for_nobody(self, configmaps, ctx, config_map, options):
+    async def test_background_propagation_deletes_at_once(self, configmaps, ctx, config_map, options):
         await configmaps.create(ctx, config_map())
         assert (await configmaps.delete(ctx, "a", options))[1]
 
-    async def test_background_takes_the_orphan_finalizer_back(self, configmaps, ctx, config_map):
+    async def test_background_propagation_removes_the_orphan_finalizer(self, configmaps, ctx, config_map):
         await configmaps.create(ctx, config_map(finalizers=("orphan",)))
         options = DeleteOptions(propagation_policy="Background")
         assert (await configmaps.delete(ctx, "a", options))[1]
@@ -182,14 +184,14 @@ class TestDelete:
         ],
         ids=["uid", "resourceVersion"],
     )
-    async def test_preconditions(self, configmaps, ctx, config_map, wanted, message):
+    async def test_delete_checks_its_preconditions(self, configmaps, ctx, config_map, wanted, message):
         meta = (await configmaps.create(ctx, config_map())).object.metadata
         with pytest.raises(ApiError) as caught:
             await configmaps.delete(ctx, "a", DeleteOptions(preconditions=wanted))
         assert caught.value.code == 409
         assert caught.value.message == message.format(uid=meta.uid, version=meta.resource_version)
 
-    async def test_refused_by_admission_it_stays(self, configmaps, ctx, config_map):
+    async def test_an_object_stays_if_admission_denies_its_deletion(self, configmaps, ctx, config_map):
         async def refuse(new, old):
             raise errors.forbidden("configmaps", old.metadata.name, "no")
 
@@ -198,7 +200,7 @@ class TestDelete:
             await configmaps.delete(ctx, "a", DeleteOptions(), refuse)
         assert await configmaps.get(ctx, "a")
 
-    async def test_options_that_exclude_each_other(self, configmaps, ctx, config_map):
+    async def test_mutually_exclusive_delete_options_are_rejected(self, configmaps, ctx, config_map):
         await configmaps.create(ctx, config_map())
         options = DeleteOptions(orphan_dependents=True, propagation_policy="Orphan")
         with pytest.raises(ApiError) as caught:
@@ -225,7 +227,7 @@ class TestGracefulDelete:
         obj = apply_defaults(Pod(metadata=_meta("p"), spec=spec))
         return (await resource.create(ctx, obj)).object
 
-    async def test_the_first_delete_starts_the_clock(self, resource, ctx, pod):
+    async def test_the_first_delete_starts_the_grace_period(self, resource, ctx, pod):
         result, gone = await resource.delete(ctx, "p", DeleteOptions())
         meta = result.object.metadata
         assert not gone
@@ -233,7 +235,7 @@ class TestGracefulDelete:
         assert meta.deletion_grace_period_seconds == 30
         assert meta.generation == pod.metadata.generation + 1
 
-    async def test_a_second_delete_can_only_shorten_it(self, resource, ctx, pod):
+    async def test_a_second_delete_can_only_shorten_the_grace_period(self, resource, ctx, pod):
         await resource.delete(ctx, "p", DeleteOptions())
         longer, _ = await resource.delete(ctx, "p", DeleteOptions(grace_period_seconds=60))
         assert longer.object.metadata.deletion_grace_period_seconds == 30
@@ -246,7 +248,7 @@ class TestGracefulDelete:
         )
 
     @pytest.mark.parametrize("before", [(), (DeleteOptions(),)], ids=["at first", "after a graceful one"])
-    async def test_no_grace_at_all(self, resource, ctx, pod, before):
+    async def test_a_zero_grace_period_deletes_at_once(self, resource, ctx, pod, before):
         for options in before:
             await resource.delete(ctx, "p", options)
         _, gone = await resource.delete(ctx, "p", DeleteOptions(grace_period_seconds=0))
@@ -267,7 +269,7 @@ class TestGracefulDelete:
         with pytest.raises(ApiError, match="not found"):
             await resource.get(ctx, "p")
 
-    async def test_an_update_does_not_stop_it(self, resource, ctx, pod):
+    async def test_an_update_does_not_cancel_a_deletion(self, resource, ctx, pod):
         result, _ = await resource.delete(ctx, "p", DeleteOptions())
         wanted = with_meta(result.object, deletion_timestamp=None, deletion_grace_period_seconds=None)
         meta = (await resource.update(ctx, "p", to(wanted))).object.metadata
@@ -278,7 +280,7 @@ class TestGracefulDelete:
 
 
 class TestDeleteCollection:
-    async def test_what_is_listed_goes(self, configmaps, ctx, config_map, context):
+    async def test_delete_collection_deletes_the_listed_objects(self, configmaps, ctx, config_map, context):
         for name in ("a", "b", "c"):
             await configmaps.create(ctx, config_map(name))
         await configmaps.create(context(namespace="other"), config_map("a"))
@@ -291,7 +293,7 @@ class TestDeleteCollection:
             ("other", "a"),
         ]
 
-    async def test_more_than_a_page(self, configmaps, ctx, config_map, monkeypatch):
+    async def test_delete_collection_covers_several_pages(self, configmaps, ctx, config_map, monkeypatch):
         monkeypatch.setattr("kube.apiserver.storage.etcd3.PAGE", 2)
         for name in "abcde":
             version = (await configmaps.create(ctx, config_map(name))).object.metadata.resource_version
@@ -301,7 +303,7 @@ class TestDeleteCollection:
         assert len(result.entries) == 5
         assert not (await configmaps.list(ctx, ListOptions())).entries
 
-    async def test_a_limit_is_kept(self, configmaps, ctx, config_map):
+    async def test_delete_collection_respects_its_limit(self, configmaps, ctx, config_map):
         for name in "abc":
             await configmaps.create(ctx, config_map(name))
         result = await configmaps.delete_collection(ctx, DeleteOptions(), ListOptions(limit=2))

@@ -32,7 +32,7 @@ def test_an_update_keeps_the_status_and_counts_its_changes(server, ctx):
     assert (new.status, new.spec, new.metadata.generation) == (STATUS, SPEC, 4)
 
 
-def test_metadata_alone_is_no_change_that_counts(server, ctx):
+def test_a_metadata_change_does_not_increase_the_generation(server, ctx):
     old = deployment(status=STATUS)
     labelled = replace(old, metadata=replace(old.metadata, labels={"a": "b"}))
     assert strategy(server).prepare_for_update(ctx, labelled, old).metadata.generation == 3
@@ -82,7 +82,7 @@ def test_metadata_is_validated_where_a_kind_has_no_rules(server, ctx):
     assert str(error) == 'metadata.uid: Invalid value: "2": field is immutable'
 
 
-def test_warnings_are_said_once(ctx):
+def test_warnings_are_deduplicated(ctx):
     ctx.warn("spec.x: deprecated")
     ctx.warn("spec.x: deprecated")
     assert ctx.warnings == ["spec.x: deprecated"]

@@ -73,7 +73,7 @@ class TestScale:
     def scale(self, deployments, calls):
         return calls(ScaleRest(deployments.rest))
 
-    async def test_an_object_as_a_scale(self, scale, ctx, made):
+    async def test_an_object_is_converted_to_a_scale(self, scale, ctx, made):
         assert (await scale.get(ctx, "d")).object == Scale(
             metadata=ObjectMeta(
                 name="d",
@@ -93,7 +93,7 @@ class TestScale:
         assert stored.metadata.generation == made.metadata.generation + 1
         assert result.object.metadata.resource_version == stored.metadata.resource_version
 
-    async def test_negative(self, scale, ctx, made):
+    async def test_negative_replicas_are_rejected(self, scale, ctx, made):
         with pytest.raises(ApiError) as caught:
             await scale.update(ctx, "d", replicas(-1))
         assert caught.value.code == 422
@@ -102,13 +102,13 @@ class TestScale:
             "must be greater than or equal to 0"
         )
 
-    async def test_a_stale_version(self, scale, ctx, made):
+    async def test_a_scale_with_a_stale_resource_version_conflicts(self, scale, ctx, made):
         stale = (await scale.get(ctx, "d")).object
         await scale.update(ctx, "d", replicas(5))
         with pytest.raises(ApiError, match="the object has been modified"):
             await scale.update(ctx, "d", to(lambda _: replace(stale, spec=ScaleSpec(replicas=3))))
 
-    async def test_another_uid(self, scale, ctx, made):
+    async def test_a_scale_with_another_uid_is_rejected(self, scale, ctx, made):
         other = to(lambda old: replace(old, metadata=replace(old.metadata, uid="other")))
         with pytest.raises(ApiError, match="Precondition failed: UID in precondition: other") as caught:
             await scale.update(ctx, "d", other)

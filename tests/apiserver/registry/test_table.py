@@ -26,7 +26,7 @@ def registry(factory):
     return registry
 
 
-def test_every_row_has_the_methods_of_its_verbs(registry):
+def test_every_resource_has_the_methods_of_its_verbs(registry):
     for row in registry.table:
         rest = registry.find_handlers(row).rest
         for verb in row.verbs:
@@ -61,7 +61,7 @@ def test_versions_of_one_storage_share_a_store(registry):
         assert registry.find_handlers(row) is registry.find_handlers(table.storage_resource_for(row))
 
 
-def test_a_review_that_nobody_answers_is_an_error(factory):
+def test_a_review_without_a_handler_is_an_error(factory):
     reviews = {name: rest for name, rest in REVIEWS.items() if name[1] != "tokenreviews"}
     with pytest.raises(LookupError, match=r"tokenreviews\.authentication\.k8s\.io v1 is not served"):
         install_all_resources(Registry(build_builtin_resource_table()), factory.storage, reviews=reviews)

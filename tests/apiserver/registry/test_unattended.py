@@ -69,7 +69,9 @@ def stores(table, factory, controllers):
 
 
 @pytest.mark.parametrize(("group", "plural", "fields", "expected"), CASES.values(), ids=CASES)
-async def test_who_creates_one_is_told(table, factory, group, plural, fields, expected):
+async def test_creating_an_object_whose_controller_is_off_gives_a_warning(
+    table, factory, group, plural, fields, expected
+):
     def warnings(controllers):
         store = stores(table, factory, controllers)[group, plural]
         obj = decode(store.resource.type, msgspec.json.encode({"metadata": {"name": "a"}, **fields}))

@@ -69,7 +69,7 @@ SCALED = [
 
 
 @pytest.mark.parametrize("obj", SCALED)
-async def test_scale(api, obj):
+async def test_workloads_have_a_scale_subresource(api, obj):
     kind = type(obj)
     made = await api.create(obj)
     assert made.metadata.generation == 1
@@ -99,7 +99,7 @@ async def test_a_stale_scale_is_a_conflict(api):
     assert refused.value.code == 422
 
 
-async def test_a_deployment_counts_its_annotations(api):
+async def test_an_annotation_change_increases_the_generation_of_a_deployment(api):
     made = await api.create(replace(deployment(), status=DeploymentStatus(replicas=9)))
     assert made.status.replicas == 0
     labelled = await api.update(replace(made, metadata=replace(made.metadata, labels={"a": "b"})))
@@ -111,7 +111,7 @@ async def test_a_deployment_counts_its_annotations(api):
     assert (held.metadata.generation, held.status.observed_generation) == (2, 2)
 
 
-async def test_a_daemon_set_counts_its_templates(api):
+async def test_a_template_change_increases_the_template_generation_of_a_daemon_set(api):
     key = "deprecated.daemonset.template.generation"
     made = await api.create(
         DaemonSet(metadata=meta(), spec=DaemonSetSpec(selector=SELECTOR, template=template()))
@@ -156,7 +156,7 @@ async def test_a_job_keeps_labels_of_its_own(api):
     assert made.metadata.labels == {"own": "1"}
 
 
-async def test_a_job_may_select_by_hand(api):
+async def test_a_job_may_have_a_manual_selector(api):
     by_hand = Job(
         metadata=meta(),
         spec=JobSpec(manual_selector=True, selector=SELECTOR, template=template(restart_policy="Never")),

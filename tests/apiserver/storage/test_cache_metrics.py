@@ -9,7 +9,7 @@ from kube.apiserver.storage.interface import ListOptions, Selection
 from kube.base.metrics import Metrics
 
 
-async def test_lists_and_changes(store, clock, table):
+async def test_cache_metrics_count_lists_and_changes(store, clock, table):
     metrics = Metrics()
     factory = StorageFactory(store, clock, metrics=metrics)
     storage = factory.storage(table.get("", "v1", "configmaps"), {})

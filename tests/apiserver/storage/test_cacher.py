@@ -35,7 +35,7 @@ def label(cacher, key):
     return change
 
 
-async def test_readers_hear_of_the_first_object_and_of_the_end_of_the_last_one(cacher, fill):
+async def test_readers_are_notified_of_the_first_object_and_of_the_deletion_of_the_last(cacher, fill):
     heard = []
     cacher.presence.readers.append(lambda: heard.append(cacher.presence.is_empty))
     await cacher.start()
@@ -92,7 +92,7 @@ def shorten_slice(monkeypatch):
 
 
 class TestLists:
-    async def test_the_latest_state_is_there_without_a_turn_of_the_loop(self, cacher, fill):
+    async def test_the_latest_state_is_available_without_a_loop_iteration(self, cacher, fill):
         await cacher.start()
         await fill("b", "a")
         list_ = cacher.get_list(ListOptions())
@@ -107,7 +107,9 @@ class TestLists:
         assert list(result.entries) == made
         assert (await cacher.get(made[0].key)) is made[0]
 
-    async def test_a_long_selection_takes_turns_and_is_of_one_revision(self, cacher, fill, monkeypatch):
+    async def test_a_long_filtered_list_yields_to_the_loop_and_has_one_revision(
+        self, cacher, fill, monkeypatch
+    ):
         shorten_slice(monkeypatch)
         *_, last = await fill("a", "b", "c", "d", "e")
         await cacher.start()
@@ -119,7 +121,7 @@ class TestLists:
         result = await listing
         assert (names(result), result.resource_version) == (["a", "c", "d", "e"], str(last.revision))
 
-    async def test_a_cache_is_loaded_by_portions(self, cacher, etcd3, fill, monkeypatch):
+    async def test_a_cache_is_loaded_in_chunks(self, cacher, etcd3, fill, monkeypatch):
         monkeypatch.setattr("kube.apiserver.storage.etcd3.PAGE", 2)
         await fill("a", "b", "c", "d", "e")
         portions, everything = [], type(etcd3).iter_all_pages
@@ -148,24 +150,24 @@ class TestLists:
         rest = await cacher.get_list(ListOptions(limit=2, continue_=first.continue_))
         assert (names(rest), rest.resource_version) == (["3"], first.resource_version)
 
-    async def test_a_filtered_page_leaves_the_rest_unsaid(self, cacher, fill):
+    async def test_a_filtered_page_omits_the_remaining_item_count(self, cacher, fill):
         await fill("a/1", "a/2", "a/3")
         selection = Selection(namespace="a", matches=lambda _: True)
         result = await cacher.get_list(ListOptions(selection=selection, limit=2))
         assert result.continue_
         assert result.remaining is None
 
-    async def test_any_state_ignores_the_limit(self, cacher, fill):
+    async def test_resource_version_0_ignores_the_limit(self, cacher, fill):
         await fill("a", "b")
         result = await cacher.get_list(ListOptions(resource_version="0", limit=1))
         assert names(result) == ["a", "b"]
 
-    async def test_not_older_than(self, cacher, store, fill):
+    async def test_not_older_than_returns_a_fresh_enough_list(self, cacher, store, fill):
         made = await fill("a", "b")
         options = ListOptions(resource_version=str(made[0].revision), match="NotOlderThan")
         assert names(await cacher.get_list(options)) == ["a", "b"]
 
-    async def test_a_revision_that_never_comes(self, cacher, store):
+    async def test_waiting_for_an_unreached_revision_fails(self, cacher, store):
         ahead = await store.current_revision() + 7
         cacher._follower._wait_seconds = 0.05
         with pytest.raises(ApiError) as caught:
@@ -180,18 +182,18 @@ class TestLists:
 
 
 class TestGet:
-    async def test_at_least_as_fresh_as_asked(self, cacher, fill, key):
+    async def test_a_get_is_at_least_as_fresh_as_requested(self, cacher, fill, key):
         (made,) = await fill("a")
         assert (await cacher.get(key("a"), str(made.revision))).object == made.object
         assert (await cacher.get(key("a"), "0")).object == made.object
 
-    async def test_nothing(self, cacher, key):
+    async def test_get_of_a_missing_object_is_not_found(self, cacher, key):
         with pytest.raises(KeyNotFoundError):
             await cacher.get(key("a"), "0")
 
 
 class TestWatch:
-    async def test_the_present_then_what_happens(self, cacher, fill, key, label, sink):
+    async def test_a_watch_sends_the_current_state_and_then_changes(self, cacher, fill, key, label, sink):
         await fill("b", "a")
         await cacher.watch(WatchOptions(), sink)
         assert sink.seen == [("ADDED", "a"), ("ADDED", "b")]
@@ -207,7 +209,7 @@ class TestWatch:
         await cacher.delete(key("a"))
         assert sink.seen == [("ADDED", "b"), ("ADDED", "c"), ("DELETED", "a")]
 
-    async def test_what_the_cache_has_forgotten_the_store_still_knows(self, cacher, fill, key, label, sink):
+    async def test_history_beyond_the_cache_is_read_from_the_store(self, cacher, fill, key, label, sink):
         made = await fill("a", "b")
         await label("a", x="1")
         await label("a", x="2")
@@ -221,7 +223,7 @@ class TestWatch:
         await fill("c")
         assert sink.seen[-1] == ("ADDED", "c")
 
-    async def test_a_selector_is_entered_and_left(self, cacher, fill, label, sink):
+    async def test_objects_enter_and_leave_a_watch_selector(self, cacher, fill, label, sink):
         await fill("a")
         await cacher.watch(WatchOptions(selection=LABELLED), sink)
         await label("a", app="web")
@@ -264,9 +266,7 @@ class TestWatch:
         assert (caught.value.code, caught.value.reason) == (410, "Expired")
         assert cacher.watch_count == 0
 
-    async def test_a_deletion_in_the_revision_that_is_compacted_is_not_passed_over(
-        self, cacher, store, fill, key, sink
-    ):
+    async def test_a_deletion_in_the_compacted_revision_is_not_skipped(self, cacher, store, fill, key, sink):
         """Earlier versions are compacted, so it is unknown whether a watcher has seen the object."""
         made = await fill("a", "b")
         gone = await cacher.delete(key("a"))
@@ -297,7 +297,7 @@ class TestWatch:
         await cacher.watch(WatchOptions(resource_version=str(made[0].revision)), sink)
         assert sink.seen == [("ADDED", "b")]
 
-    async def test_a_cancelled_watch_hears_nothing_more(self, cacher, fill, sink):
+    async def test_a_cancelled_watch_gets_no_more_events(self, cacher, fill, sink):
         watch = await cacher.watch(WatchOptions(), sink)
         watch.cancel()
         watch.cancel()
@@ -325,7 +325,7 @@ class TestWatch:
         assert broken.ends == [None]
         assert sink.seen == [("ADDED", "a")]
 
-    async def test_a_watch_from_now_on(self, cacher, fill, sink):
+    async def test_a_watch_can_start_without_initial_events(self, cacher, fill, sink):
         await fill("a")
         await cacher.watch(WatchOptions(send_initial_events=False), sink)
         await fill("b")
@@ -344,7 +344,7 @@ class TestWatch:
 
 
 class TestBookmarks:
-    async def test_they_carry_the_stores_revision(self, cacher, store, sink, make_sink):
+    async def test_bookmarks_carry_the_stores_revision(self, cacher, store, sink, make_sink):
         without = make_sink()
         await cacher.watch(WatchOptions(bookmarks=True), sink)
         await cacher.watch(WatchOptions(), without)
@@ -357,7 +357,7 @@ class TestBookmarks:
         )
         assert not without.batches
 
-    async def test_the_end_of_the_initial_events(self, cacher, fill, sink):
+    async def test_a_bookmark_marks_the_end_of_the_initial_events(self, cacher, fill, sink):
         await fill("a")
         await cacher.watch(WatchOptions(send_initial_events=True, bookmarks=True), sink)
         (batch,) = sink.batches
@@ -368,7 +368,7 @@ class TestBookmarks:
             str(cacher.revision),
         )
 
-    async def test_a_watch_that_times_out_says_where_it_was(self, cacher, sink):
+    async def test_a_watch_that_times_out_sends_a_final_bookmark(self, cacher, sink):
         watch = await cacher.watch(WatchOptions(bookmarks=True), sink)
         watch.finish()
         assert [event.type for event in sink.events] == ["BOOKMARK"]
@@ -455,7 +455,7 @@ class TestTrouble:
         await fill("a")
         assert names(await cacher.get_list(ListOptions())) == ["a"]
 
-    async def test_what_it_held_can_be_peeked_at_while_another_value_cannot_be_read(
+    async def test_old_content_can_be_peeked_while_a_value_is_unreadable(
         self, cacher, store, clock, fill, key
     ):
         await fill("a")
@@ -468,13 +468,13 @@ class TestTrouble:
         assert (cacher.ready, cacher.is_cache_populated) == (False, True)
         assert (cacher.get_cached_entry(key("a")), list(cacher.peek_all())) == (a, [a])
 
-    async def test_one_that_never_had_a_state_holds_none(self, cacher, store, key):
+    async def test_a_cache_that_never_synced_is_empty(self, cacher, store, key):
         await store.put(key("bad"), b"{")
         with pytest.raises(ApiError, match="storage is \\(re\\)initializing"):
             await cacher.start()
         assert not cacher.is_cache_populated
 
-    async def test_a_store_that_closes_a_slow_stream_is_followed_from_there(self, cacher, fill, sink):
+    async def test_a_watch_that_the_store_closes_as_slow_is_resumed(self, cacher, fill, sink):
         await cacher.watch(WatchOptions(), sink)
         await fill("a")
         cacher._follower._stream.cancel()
@@ -519,7 +519,7 @@ class TestTrouble:
         assert sink.seen == [("ADDED", "a"), ("ADDED", "b")]
 
     @pytest.mark.parametrize("what", ["list", "watch", "get"])
-    async def test_who_waits_for_a_cache_that_is_shut_down_is_told_so(
+    async def test_waiting_for_a_cache_that_is_shut_down_raises(
         self, cacher, etcd3, tasks, key, sink, monkeypatch, what
     ):
         async def never(self):

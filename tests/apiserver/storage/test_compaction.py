@@ -36,7 +36,7 @@ async def passes(compactor, clock, seconds):
     await compactor.compact_if_needed()
 
 
-async def test_a_revision_is_readable_for_an_interval_at_least(store, clock, write):
+async def test_a_revision_stays_readable_for_at_least_one_interval(store, clock, write):
     compactor = StoreCompactor(store, clock)
     await write()
     await passes(compactor, clock, INTERVAL_SECONDS)
@@ -48,7 +48,7 @@ async def test_a_revision_is_readable_for_an_interval_at_least(store, clock, wri
     assert await oldest(store) == seen
 
 
-async def test_of_too_much_history_the_oldest_part_goes(store, clock, write):
+async def test_the_oldest_part_of_an_oversized_history_is_compacted(store, clock, write):
     limit = 100_000
     compactor = StoreCompactor(store, clock, max_history_bytes=limit)
     for _ in range(60):
@@ -62,7 +62,7 @@ async def test_of_too_much_history_the_oldest_part_goes(store, clock, write):
     assert 0.5 * limit < kept * 1000 < 0.8 * limit
 
 
-async def test_large_versions_at_the_end_go_within_a_few_looks(store, clock, write):
+async def test_large_recent_versions_are_compacted_within_a_few_checks(store, clock, write):
     limit = 100_000
     compactor = StoreCompactor(store, clock, max_history_bytes=limit)
     for size in [10] * 300 + [10_000] * 30:
@@ -75,7 +75,7 @@ async def test_large_versions_at_the_end_go_within_a_few_looks(store, clock, wri
         assert looks < 10
 
 
-async def test_a_burst_of_large_writes_does_not_wait_for_the_next_look(store, clock, write):
+async def test_a_burst_of_large_writes_does_not_wait_for_the_next_check(store, clock, write):
     grown = asyncio.Event()
     running = asyncio.create_task(StoreCompactor(store, clock, max_history_bytes=100_000).run(grown))
     for _ in range(20):
@@ -89,7 +89,7 @@ async def test_a_burst_of_large_writes_does_not_wait_for_the_next_look(store, cl
         await running
 
 
-async def test_an_etcd_that_does_not_tell_its_history_is_compacted_by_age_alone(
+async def test_an_etcd_that_does_not_report_its_history_size_is_compacted_by_age_alone(
     store, clock, write, monkeypatch
 ):
     status = store.status
@@ -104,7 +104,7 @@ async def test_an_etcd_that_does_not_tell_its_history_is_compacted_by_age_alone(
     assert (await status()).compact_revision == 0
 
 
-async def test_who_comes_second_finds_it_done(store, clock, write):
+async def test_a_second_compactor_finds_the_work_done(store, clock, write):
     one, two = StoreCompactor(store, clock), StoreCompactor(store, clock)
     await write()
     for _ in range(3):
@@ -116,7 +116,7 @@ async def test_who_comes_second_finds_it_done(store, clock, write):
         await store.compact(await oldest(store))
 
 
-async def test_it_runs_until_it_is_cancelled_whatever_the_store_says(store, clock, write, monkeypatch):
+async def test_the_compactor_survives_store_errors_until_it_is_cancelled(store, clock, write, monkeypatch):
     compactor = StoreCompactor(store, clock, interval=5)
     status, failures = store.status, []
 

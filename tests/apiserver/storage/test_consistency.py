@@ -78,7 +78,7 @@ async def observe(cacher, listed, selection):
 
 
 @pytest.mark.parametrize("seed", range(15))
-async def test_watches_add_up(cacher, key, config_map, monkeypatch, seed):
+async def test_watch_events_reproduce_the_stored_state(cacher, key, config_map, monkeypatch, seed):
     monkeypatch.setattr(watch_cache, "MIN_HISTORY", 2)
     monkeypatch.setattr(watch_cache, "MAX_HISTORY", 5)
     rng = random.Random(seed)

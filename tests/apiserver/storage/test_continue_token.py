@@ -20,12 +20,12 @@ NAME = st.text("abc-.0\x00", min_size=1, max_size=9).filter(lambda name: name.st
 
 
 @given(NAME, NAME, st.integers(1, 2**62) | st.just(-1))
-def test_a_token_leads_back_to_its_key_and_revision(namespace, name, revision):
+def test_a_token_round_trips_its_key_and_revision(namespace, name, revision):
     start = PREFIX + f"{namespace}/{name}".encode()
     assert decode_continue_token(encode(start, PREFIX, revision), PREFIX) == (start, revision)
 
 
-def test_the_form_is_upstreams():
+def test_the_token_format_is_upstreams():
     token = encode(b"/registry/pods/default/a\0", PREFIX, 7)
     assert token == "eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6Nywic3RhcnQiOiJkZWZhdWx0L2FcdTAwMDAifQ"
 
@@ -59,19 +59,19 @@ def token(text: str) -> str:
         (token('{"v":"meta.k8s.io/v1","rv":1,"start":"//b"}'), "//b"),
     ],
 )
-def test_what_is_no_token_is_a_bad_request(text, message):
+def test_an_invalid_token_is_a_bad_request(text, message):
     with pytest.raises(ApiError) as caught:
         decode_continue_token(text, PREFIX)
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
     assert caught.value.message == f"invalid continue token: continue key is not valid: {message}"
 
 
-def test_line_breaks_are_passed_over():
+def test_line_breaks_in_a_token_are_ignored():
     made = encode(PREFIX + b"a", PREFIX, 7)
     assert decode_continue_token(f"{made[:9]}\r\n{made[9:]}\n", PREFIX) == (PREFIX + b"a", 7)
 
 
-def test_an_expired_token_says_how_to_go_on():
+def test_an_expired_token_gives_a_token_to_continue_with():
     error = loads(dumps(ContinueExpiredError("next")))
     status = error.to_status()
     assert (status.code, status.reason, status.metadata.continue_) == (410, "Expired", "next")

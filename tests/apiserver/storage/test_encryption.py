@@ -168,7 +168,7 @@ def test_each_resource_has_its_keys() -> None:
         ),
     ],
 )
-def test_messages_about_a_configuration(rules: list, message: str) -> None:
+def test_an_invalid_configuration_gets_a_clear_message(rules: list, message: str) -> None:
     with pytest.raises(ConfigurationError) as error:
         encryption_configuration.read(configuration(*rules), "keys.json")
     assert str(error.value) == f"keys.json:1: {message}"

@@ -38,7 +38,7 @@ class TestCreate:
         assert decode(ConfigMap, kv.value) == config_map("a", x="y")
         assert kv.value is entry.value
 
-    async def test_twice(self, etcd3, key, config_map, fill):
+    async def test_creating_an_object_twice_fails(self, etcd3, key, config_map, fill):
         await fill("a")
         with pytest.raises(KeyExistsError):
             await etcd3.create(key("a"), config_map("a"))
@@ -49,7 +49,7 @@ class TestCreate:
         with pytest.raises(ApiError, match="resourceVersion should not be set on objects to be created"):
             await etcd3.create(key("a"), obj)
 
-    async def test_the_entry_knows_what_led_to_it(self, etcd3, key, config_map):
+    async def test_an_entry_records_its_cause(self, etcd3, key, config_map):
         cause = Cause("c1", "test")
         with because(cause):
             entry = await etcd3.create(key("a"), config_map("a"))
@@ -63,15 +63,15 @@ class TestCreate:
 
 
 class TestGet:
-    async def test_what_was_created(self, etcd3, key, fill):
+    async def test_get_returns_the_created_object(self, etcd3, key, fill):
         (made,) = await fill("a")
         assert (await etcd3.get(key("a"))).object == made.object
 
-    async def test_nothing(self, etcd3, key):
+    async def test_get_of_a_missing_object_is_not_found(self, etcd3, key):
         with pytest.raises(KeyNotFoundError):
             await etcd3.get(key("a"))
 
-    async def test_what_reading_completes_is_not_the_stored_bytes(self, store, clock):
+    async def test_an_object_defaulted_on_read_is_encoded_again(self, store, clock):
         class Completes:
             def encode(self, obj):
                 raise AssertionError
@@ -87,7 +87,7 @@ class TestGet:
 
 
 class TestGuaranteedUpdate:
-    async def test_it_stores_what_the_function_returns(self, etcd3, key, fill):
+    async def test_update_stores_what_the_function_returns(self, etcd3, key, fill):
         (made,) = await fill("a")
 
         async def change(entry):
@@ -97,7 +97,7 @@ class TestGuaranteedUpdate:
         assert entry.revision > made.revision
         assert (await etcd3.get(key("a"))).object == entry.object == with_data(entry.object, n="1")
 
-    async def test_a_lost_race_calls_the_function_again_with_what_won(self, etcd3, key, fill):
+    async def test_a_lost_race_calls_the_function_again_with_the_winning_state(self, etcd3, key, fill):
         await fill("a")
         seen = []
 
@@ -114,7 +114,7 @@ class TestGuaranteedUpdate:
         assert seen == [{}, {"other": "1"}]
         assert entry.object.data == {"other": "1", "mine": "1"}
 
-    async def test_a_change_of_nothing_writes_nothing(self, etcd3, store, key, fill):
+    async def test_an_unchanged_update_writes_nothing(self, etcd3, store, key, fill):
         (made,) = await fill("a")
         before = await store.current_revision()
 
@@ -125,7 +125,7 @@ class TestGuaranteedUpdate:
         assert entry.revision == made.revision
         assert await store.current_revision() == before
 
-    async def test_nothing_there(self, etcd3, key, config_map):
+    async def test_update_of_a_missing_object_is_not_found(self, etcd3, key, config_map):
         async def change(entry):
             assert entry is None
             return config_map("a")
@@ -149,7 +149,7 @@ class TestGuaranteedUpdate:
         ],
         ids=["uid", "resourceVersion"],
     )
-    async def test_preconditions(self, etcd3, key, fill, wanted, message):
+    async def test_update_checks_its_preconditions(self, etcd3, key, fill, wanted, message):
         await fill("a")
 
         async def change(entry):
@@ -176,7 +176,7 @@ class TestGuaranteedUpdate:
         entry = await updated(etcd3, key("a"), change)
         assert entry.object.data["done"] == "yes"
 
-    async def test_an_error_about_the_live_state_is_raised_after_one_look(self, etcd3, key, fill):
+    async def test_an_error_about_the_live_state_is_raised_after_one_read(self, etcd3, key, fill):
         (cached,) = await fill("a")
         calls = []
 
@@ -189,7 +189,7 @@ class TestGuaranteedUpdate:
             await updated(etcd3, key("a"), change)
         assert len(calls) == 1
 
-    async def test_a_write_without_an_answer_is_not_repeated(self, etcd3, store, key, fill, monkeypatch):
+    async def test_a_write_without_a_response_is_not_repeated(self, etcd3, store, key, fill, monkeypatch):
         """It may have succeeded, and the change would be made twice."""
         (cached,) = await fill("a")
         etcd3.peek = lambda _: cached
@@ -207,7 +207,7 @@ class TestGuaranteedUpdate:
             await updated(etcd3, key("a"), count)
         assert (await etcd3.read(key("a"))).object.data == {"n": "+"}
 
-    async def test_a_stale_cached_state_does_not_hide_a_change_as_nothing(self, etcd3, key, fill):
+    async def test_a_stale_cached_state_does_not_turn_a_change_into_a_no_op(self, etcd3, key, fill):
         """The change returns the cached state, but the store has a newer one.
 
         So there is something to write.
@@ -238,7 +238,7 @@ class TestDelete:
         with pytest.raises(KeyNotFoundError):
             await etcd3.delete(key("a"))
 
-    async def test_a_stale_cached_state_is_not_what_preconditions_are_about(self, etcd3, key, fill):
+    async def test_preconditions_are_not_checked_against_a_stale_cached_state(self, etcd3, key, fill):
         (stale,) = await fill("a")
 
         async def change(entry):
@@ -250,7 +250,7 @@ class TestDelete:
         with pytest.raises(KeyNotFoundError):
             await etcd3.get(key("a"))
 
-    async def test_preconditions(self, etcd3, key, fill):
+    async def test_delete_checks_its_preconditions(self, etcd3, key, fill):
         await fill("a")
         with pytest.raises(PreconditionError):
             await etcd3.delete(key("a"), preconditions=Preconditions(uid="other"))
@@ -283,17 +283,17 @@ class TestList:
         assert list(chain(*found)) == ["1", "1", "2", "3", "1", "2"]
         assert last.remaining is None
 
-    async def test_a_namespace(self, etcd3, fill):
+    async def test_a_list_can_be_limited_to_a_namespace(self, etcd3, fill):
         await fill("a/1", "ab/2", "b/3")
         found, _ = await pages(etcd3, 0, Selection(namespace="a"))
         assert found == [["1"]]
 
-    async def test_a_name(self, etcd3, fill):
+    async def test_a_list_can_be_limited_to_a_name(self, etcd3, fill):
         await fill("a/1", "a/11")
         assert (await pages(etcd3, 0, Selection(namespace="a", name="1")))[0] == [["1"]]
         assert (await pages(etcd3, 0, Selection(namespace="a", name="2")))[0] == [[]]
 
-    async def test_a_filter_fills_the_page_and_leaves_the_rest_unsaid(self, etcd3, fill):
+    async def test_a_filtered_list_fills_the_page_and_omits_the_remaining_count(self, etcd3, fill):
         await fill(*(f"a/{number:02}" for number in range(20)))
         even = Selection(matches=lambda obj: int(obj.metadata.name) % 2 == 0)
         result = await etcd3.get_list(ListOptions(selection=even, limit=3))

@@ -12,7 +12,7 @@ async def test_versions_share_a_storage(factory, table):
     assert one is two
 
 
-async def test_bookmarks_come_by_themselves(factory, table, clock, sink):
+async def test_bookmarks_are_sent_periodically(factory, table, clock, sink):
     factory.start()
     cacher = factory.storage(table.get("", "v1", "pods"), {})
     await cacher.watch(WatchOptions(bookmarks=True), sink)

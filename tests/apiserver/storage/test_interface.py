@@ -42,7 +42,7 @@ class TestEntry:
         entry = StoredObjectVersion(KEY, 7, config_map())
         assert entry.encoded is entry.encoded
 
-    def test_the_first_seal_counts(self):
+    def test_only_the_first_revision_set_on_an_entry_counts(self):
         entry = StoredObjectVersion(KEY, 0, config_map(), b"{}")
         entry.set_revision(3)
         entry.set_revision(4)
@@ -64,7 +64,7 @@ class TestEntry:
 
 
 class TestWithResourceVersion:
-    def test_zero_takes_it_away(self):
+    def test_revision_zero_clears_the_resource_version(self):
         obj = with_resource_version(config_map(), 5)
         assert with_resource_version(obj, 0).metadata.resource_version == ""
 

@@ -50,7 +50,7 @@ async def test_a_lease_takes_a_thousand_objects(leases, clock):
     assert ids[-2:] == [1, 2]
 
 
-async def test_those_who_ask_at_once_share_a_lease(leases, clock):
+async def test_concurrent_requests_share_a_lease(leases, clock):
     manager = LeaseManager(leases, clock)
     assert await asyncio.gather(*(manager.get_lease(3600) for _ in range(50))) == [1] * 50
 
@@ -71,7 +71,7 @@ class TestRoom:
 
         return do
 
-    async def test_the_oldest_objects_go(self, leases, write):
+    async def test_the_oldest_objects_are_evicted(self, leases, write):
         await write(10 * MAX_OBJECTS)
         assert list(leases.keys) == [7, 8, 9, 10]
 
@@ -88,7 +88,9 @@ class TestRoom:
             clock.advance(3700)
         assert len(manager._held) <= 3
 
-    async def test_a_store_that_cannot_make_room_still_takes_the_object(self, leases, write, monkeypatch):
+    async def test_an_object_is_stored_even_if_the_store_cannot_evict_others(
+        self, leases, write, monkeypatch
+    ):
         async def refuse(lease):
             raise RequestTimeoutError
 

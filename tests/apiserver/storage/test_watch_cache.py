@@ -64,7 +64,7 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_every_way_to_look_shows_what_a_plain_dict_would(steps):
+def test_every_read_method_agrees_with_a_plain_dict(steps):
     cache, model = make_cache(), {}
     for revision, step in enumerate(steps, 1):
         made = entry(step.namespace, step.name, revision, step.node)
@@ -124,14 +124,14 @@ def test_an_index_is_narrowed_by_the_residual_and_not_by_all_again():
 
 
 class TestHistory:
-    def test_what_happened_after_a_revision(self):
+    def test_events_since_a_revision_are_returned(self):
         cache = make_cache()
         events = [cache.put(entry("a", f"p{revision}", revision), 0.0) for revision in range(1, 6)]
         assert list(cache.iter_changes_since(3)) == events[3:]
         assert list(cache.iter_changes_since(5)) == []
         assert list(cache.iter_changes_since(0)) == events
 
-    def test_old_events_go_once_there_are_enough(self):
+    def test_old_events_are_dropped_once_there_are_enough(self):
         cache = make_cache()
         for revision in range(1, MIN_HISTORY + 1):
             cache.put(entry("a", "p", revision), 0.0)
@@ -183,7 +183,7 @@ class TestHistory:
         cache.trim_history(HISTORY_MAX_AGE_SECONDS + 1)
         assert ([event.revision for event in cache.history], cache.floor) == ([3], 2)
 
-    def test_what_is_loaded_is_no_event(self):
+    def test_loaded_objects_produce_no_events(self):
         cache = make_cache()
         cache.load_initial_entry(entry("a", "p", 1))
         assert not cache.history
@@ -205,14 +205,14 @@ class TestViews:
         [(False, True, "ADDED"), (True, True, "MODIFIED"), (True, False, "DELETED"), (False, False, None)],
         ids=["enters", "stays", "leaves", "never there"],
     )
-    def test_what_a_selector_sees_of_a_change(self, was, now, type_):
+    def test_a_change_is_translated_for_a_watch_selector(self, was, now, type_):
         views = LazyWatchEventsForChange(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
         seen = views.get_filtered_event(
             lambda obj: was if obj.metadata.labels["app"] == "old" else now, was=True, now=True
         )
         assert (seen and seen.type) == type_
 
-    def test_who_sees_the_same_shares_one_event(self):
+    def test_watchers_with_the_same_view_share_one_event(self):
         views = LazyWatchEventsForChange(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
         assert views.event_for_selector_transition(True, True) is views.event_for_selector_transition(
             True, True

@@ -155,7 +155,7 @@ async def test_components_are_exempt_unless_a_rule_names_them(cluster: Cluster) 
     assert (raised.value.code, raised.value.retry_after_seconds, len(cluster.requests)) == (429, 7, 0)
 
 
-async def test_mistakes_are_refused_with_the_nearest_name(cluster: Cluster) -> None:
+async def test_invalid_rules_are_rejected_with_the_nearest_name(cluster: Cluster) -> None:
     mistakes: dict[str, dict[str, Any]] = {
         'did you mean "deployments"': {"resource": "deploymnts"},
         "did you mean update": {"verb": "updte"},
@@ -172,7 +172,7 @@ async def test_mistakes_are_refused_with_the_nearest_name(cluster: Cluster) -> N
             cluster.faults.fail(**fields)
 
 
-async def test_a_share_hits_the_same_requests_with_the_same_seed(cluster: Cluster) -> None:
+async def test_a_fault_probability_hits_the_same_requests_with_the_same_seed(cluster: Cluster) -> None:
     async def failures() -> list[bool]:
         with cluster.faults.fail(verb="*", resource=ConfigMap, share=0.5, seed=7):
             lists = (cluster.client.list(ConfigMap) for _ in range(40))

@@ -83,7 +83,7 @@ async def test_a_proxy_of_the_environment_is_not_used(client: WebhookClient, mon
         assert (proxy.connections, server.connections) == (0, 1)
 
 
-async def test_requests_are_counted_by_their_answer_and_host(services: Any) -> None:
+async def test_requests_are_counted_by_response_and_host(services: Any) -> None:
     metrics = Metrics()
     client = WebhookClient(services, metrics)
     async with serve(echo) as server:
@@ -96,7 +96,7 @@ async def test_requests_are_counted_by_their_answer_and_host(services: Any) -> N
     assert "rest_client_request_duration_seconds_count" in text
 
 
-async def test_a_redirect_is_an_answer(client: WebhookClient) -> None:
+async def test_a_redirect_is_returned_and_not_followed(client: WebhookClient) -> None:
     async def redirect(_: Received) -> bytes:
         return answer(b"", "307 Temporary Redirect", f"Location: {other.url}/")
 
@@ -130,7 +130,7 @@ async def test_a_certificate_for_another_name_is_refused(client: WebhookClient, 
         assert server.received == []
 
 
-async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter(
+async def test_an_unknown_ca_is_rejected_unless_verification_is_off(
     client: WebhookClient,
 ) -> None:
     async with serve(echo) as server:
@@ -141,7 +141,7 @@ async def test_an_unknown_authority_is_refused_unless_certificates_do_not_matter
         assert (await client.request(target, "GET", seconds=5)).status == 200
 
 
-async def test_a_name_that_stands_for_this_host_is_refused(client: WebhookClient, monkeypatch: Any) -> None:
+async def test_a_name_that_resolves_to_this_host_is_refused(client: WebhookClient, monkeypatch: Any) -> None:
     """Only the addresses of the name count, not the name: a server of this test listens there."""
 
     async def getaddrinfo(_host: str, port: int, **_: Any) -> Any:
@@ -184,7 +184,7 @@ async def _flood(_: Received) -> bytes:
     ],
     ids=["hangs", "closes", "babbles", "floods"],
 )
-async def test_a_server_that(handler: Any, text: str, client: WebhookClient) -> None:
+async def test_a_faulty_server_raises_a_request_error(handler: Any, text: str, client: WebhookClient) -> None:
     async with serve(handler) as server:
         target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
         with pytest.raises(OutgoingRequestError, match=text) as caught:
@@ -223,7 +223,7 @@ async def test_a_refused_connection_names_its_address(client: WebhookClient) -> 
     ("url", "why"),
     [("https://127.0.0.1:99999", "dial tcp: address 99999: invalid port"), ("https://a..b/", "")],
 )
-async def test_a_host_that_cannot_be_is_told(client: WebhookClient, url: str, why: str) -> None:
+async def test_an_invalid_host_is_reported(client: WebhookClient, url: str, why: str) -> None:
     with pytest.raises(OutgoingRequestError) as caught:
         await client.request(Target(url=url), "GET", seconds=5)
     assert str(caught.value).startswith(f'Get "{url}": {why}')

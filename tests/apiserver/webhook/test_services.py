@@ -72,7 +72,9 @@ WEB = service(ports=(ServicePort(name="web", port=443),), ip_families=("IPv4",))
     ],
     ids=["target port", "ready endpoints", "the primary family", "an external name"],
 )
-async def test_a_service_leads_to(held: Service, slices: list[Any], expected: WebhookServiceAddress) -> None:
+async def test_a_service_resolves_to_an_endpoint(
+    held: Service, slices: list[Any], expected: WebhookServiceAddress
+) -> None:
     assert (
         await ServiceResolver(Objects(held), Objects(*slices), SeededRandom(1)).resolve("a", "hook", 443)
         == expected
@@ -87,7 +89,7 @@ async def test_a_service_leads_to(held: Service, slices: list[Any], expected: We
         ([WEB], 443, 'no endpoints available for service "hook"'),
     ],
 )
-async def test_a_service_that_leads_nowhere_says_why(held: list[Any], port: int, text: str) -> None:
+async def test_an_unresolvable_service_reports_the_reason(held: list[Any], port: int, text: str) -> None:
     with pytest.raises(ApiError, match=text):
         await ServiceResolver(Objects(*held), Objects(), SeededRandom(1)).resolve("a", "hook", port)
 

@@ -17,7 +17,7 @@ from kube.apiserver.webhook.target import target_from_config
         ("/a b/%41%2Fé:@", "/a%20b/A/%C3%A9:@"),
     ],
 )
-def test_the_path(written: str, sent: str) -> None:
+def test_the_path_of_a_webhook_url_is_normalized(written: str, sent: str) -> None:
     assert (
         target_from_config(WebhookClientConfig(url=f"https://hook:8443{written}")).url
         == f"https://hook:8443{sent}"

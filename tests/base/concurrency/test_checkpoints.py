@@ -54,7 +54,7 @@ async def test_an_iteration_has_only_the_steps_that_fit_and_they_keep_their_orde
     assert done == list(range(300))
 
 
-def test_long_tasks_take_whole_slices_by_turns():
+def test_long_tasks_take_whole_time_slices_in_turn():
     done: list[str] = []
     found = run(iterations(done, (steps(done, name, 3 * STEPS) for name in "ab")))
     assert found == [[name] * STEPS for name in "aababb"]

@@ -40,7 +40,7 @@ async def test_a_short_check_stays_on_the_loop():
     assert remaining_work_budget() is None
 
 
-async def test_a_long_check_is_repeated_elsewhere():
+async def test_a_long_check_is_repeated_in_a_thread():
     first, second = await offload(check(LOOP_BUDGET // 2, LOOP_BUDGET))
     assert first == threading.get_ident() != second
 

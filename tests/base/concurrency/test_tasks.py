@@ -81,7 +81,7 @@ async def test_without_a_handler_an_exception_is_logged_and_the_first_is_kept(ca
     await owner.aclose()
 
 
-async def test_what_a_task_raises_when_it_is_cancelled_is_heard_too():
+async def test_an_exception_during_cancellation_is_reported_too():
     heard = []
 
     async def stubborn():
@@ -127,7 +127,7 @@ async def test_a_task_may_close_its_own_owner():
     assert other.cancelled()
 
 
-async def test_it_closes_as_a_context():
+async def test_a_task_owner_closes_as_a_context_manager():
     async with TaskOwner("owner") as owner:
         task = owner.start(forever(), name="task")
         await asyncio.sleep(0)
@@ -156,7 +156,7 @@ async def test_closing_can_be_given_up_where_a_task_ignores_its_cancellation():
     assert task.done()
 
 
-async def test_a_blocked_loop_does_not_use_up_the_patience():
+async def test_a_blocked_loop_does_not_use_up_the_timeout():
     """A task that ends in a few turns gets them, however long they take."""
 
     async def slow():

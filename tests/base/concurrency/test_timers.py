@@ -27,7 +27,7 @@ async def test_many_cancelled_timers_do_not_stay():
         assert kept.active
 
 
-async def test_calls_that_rearm_themselves_at_once_leave_the_loop_its_turns():
+async def test_timers_that_rearm_at_once_do_not_starve_the_loop():
     async with TaskOwner("t") as owner:
         timers = TimerScheduler(SystemClock(), owner)
         rings = []
@@ -42,7 +42,7 @@ async def test_calls_that_rearm_themselves_at_once_leave_the_loop_its_turns():
         assert 1 < len(rings) < 50
 
 
-async def test_a_call_that_raises_is_heard_and_stops_no_other():
+async def test_a_callback_that_raises_is_reported_and_stops_no_other():
     clock = FakeClock()
     heard = []
     async with TaskOwner("t", on_error=lambda _, error: heard.append(str(error))) as owner:
@@ -78,7 +78,7 @@ async def test_a_call_has_the_cause_of_whoever_armed_it():
         assert seen == [None, cause]
 
 
-async def test_a_turn_comes_at_its_moment_or_up_to_a_period_later_for_all_together():
+async def test_periodic_waits_fire_on_time_or_together_up_to_a_period_later():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
         timers = TimerScheduler(clock, owner)

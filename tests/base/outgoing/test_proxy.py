@@ -70,6 +70,6 @@ def test_exceptions_are_names_addresses_and_networks(host, exceptions, proxied):
         ("http://me:secret@:3128", "invalid HTTPS_PROXY 'http://:3128'"),
     ],
 )
-def test_a_proxy_that_cannot_be_used_is_said(value, message):
+def test_an_unusable_proxy_is_reported(value, message):
     with pytest.raises(proxy.ProxyError, match=message):
         proxy.proxy_url_from_environment("https://api.example", {"HTTPS_PROXY": value})

@@ -16,7 +16,7 @@ from kube.base.process.descriptors import (
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no setrlimit")
 
 
-def test_a_process_takes_what_it_may_have():
+def test_the_descriptor_limit_is_raised_to_the_hard_limit():
     script = (
         "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (40, 90));"
         "from kube.base.process.descriptors import raise_open_file_limit; raise_open_file_limit();"
@@ -46,7 +46,7 @@ def test_the_limit_is_raised_where_the_kernel_has_a_lower_one_than_it_reports(mo
 
 
 @pytest.mark.parametrize("room", [40, 4 * RESERVED_DESCRIPTORS + 100])
-def test_some_are_left_when_they_are_scarce(few_files, room):
+def test_a_reserve_is_left_when_descriptors_are_scarce(few_files, room):
     with few_files(room) as limit:
         assert not are_file_descriptors_scarce()
         taken = []
@@ -59,7 +59,7 @@ def test_some_are_left_when_they_are_scarce(few_files, room):
         assert not are_file_descriptors_scarce()
 
 
-def test_none_at_all_is_scarce(few_files):
+def test_no_free_descriptors_counts_as_scarce(few_files):
     with few_files(20):
         taken = []
         with contextlib.suppress(OSError):

@@ -26,7 +26,7 @@ async def exchange(request: bytes) -> bytes:
 
 
 @pytest.mark.parametrize(("method", "body"), [(b"GET", b"GET /a?b"), (b"HEAD", b"")])
-async def test_a_request_gets_one_answer_and_head_gets_no_body(method, body):
+async def test_a_request_gets_one_response_and_head_gets_no_body(method, body):
     head, _, found = (await exchange(method + b" /a?b HTTP/1.1\r\n\r\n")).partition(b"\r\n\r\n")
     status, *fields = head.split(b"\r\n")
     assert (status, found) == (b"HTTP/1.1 200 OK", body)

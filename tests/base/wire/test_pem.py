@@ -57,6 +57,6 @@ def test_a_chain_is_loaded_from_memory():
     ],
     ids=["text", "exchanged", "no key", "another's key", "damaged", "pkcs 12", "encrypted"],
 )
-def test_what_cannot_be_used_is_said(certificate, key, message):
+def test_an_unusable_pem_is_reported(certificate, key, message):
     with pytest.raises(pem.PEMError, match=message):
         pem.load_cert_chain_from_pem(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), certificate, key)

@@ -8,7 +8,7 @@ from kube.base.wire.protowire import WireError, decode_varint, encode_varint, it
 
 
 @given(st.integers(-(2**63), 2**63 - 1))
-def test_numbers(number):
+def test_varints_are_encoded_and_decoded(number):
     data = encode_varint(number)
     unsigned, end = decode_varint(data, 0)
     assert (to_signed(unsigned), end) == (number, len(data))
@@ -29,6 +29,6 @@ def test_fields_in_their_order():
         (b"\xff" * 11, "proto: integer overflow"),
     ],
 )
-def test_what_is_no_message(data, message):
+def test_an_invalid_message_is_rejected(data, message):
     with pytest.raises(WireError, match=f"^{message}$"):
         list(iter_fields(data))

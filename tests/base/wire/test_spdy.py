@@ -74,6 +74,6 @@ def test_any_split_gives_the_same_events(cuts):
         pytest.param(syn_stream(1, {"a": "x" * 1_000_000}), id="headers that unpack to a megabyte"),
     ],
 )
-def test_bad_frames(data):
+def test_bad_frames_are_rejected(data):
     with pytest.raises(SpdyError):
         list(SpdyFrameParser().receive(data))

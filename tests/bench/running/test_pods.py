@@ -44,7 +44,7 @@ def test_a_pod_that_has_succeeded_is_ready_unless_it_was_stopped(phase, metadata
         ({"waiting": {}}, "Late"),
     ],
 )
-def test_the_obstacle_is_the_first_bad_news(state, obstacle):
+def test_the_first_problem_is_reported_as_the_obstacle(state, obstacle):
     conditions = [{"status": "True", "reason": "Fine"}, {"status": "False", "reason": "Late"}]
     assert pod(containerStatuses=[{"state": state}], conditions=conditions).obstacle == obstacle
 

@@ -46,7 +46,7 @@ PAIR = {"required": TEXT, "optional": TEXT}
         ({"x-kubernetes-int-or-string": True}, 3145726),
     ],
 )
-def test_the_longest_values(schema: dict[str, Any], length: int) -> None:
+def test_the_maximum_size_of_a_value_follows_from_its_schema(schema: dict[str, Any], length: int) -> None:
     declared = type_of(schema)
     assert declared is not None
     assert declared.max_elements == length
@@ -72,7 +72,7 @@ def test_the_names_of_a_resource_are_short(declared: int | None, lengths: tuple[
     assert (names["name"].type.max_elements / 4, names["generateName"].type.max_elements / 4) == lengths
 
 
-def test_names() -> None:
+def test_property_names_are_escaped() -> None:
     names = {"a": "a", "a__b": "a__underscores__b", "x.y/z-1": "x__dot__y__slash__z__dash__1", "in": "__in__"}
     assert {name: escape_property_name(name) for name in names} == names
     assert [escape_property_name(name) for name in ("", "1a", "a b", "\u00e4")] == [None] * 4

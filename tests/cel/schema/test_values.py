@@ -35,7 +35,7 @@ def evaluate(source):
         "self.map != dyn([1, 2])",
     ],
 )
-def test_order_does_not_count_but_repetitions_do(source):
+def test_set_equality_ignores_order_but_not_duplicates(source):
     assert evaluate(source) is True
 
 

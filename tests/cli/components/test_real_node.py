@@ -20,5 +20,5 @@ from kube.cli.components.real_node import guess_cluster_cidr
         ("fd00:10:244:2::/64", ["10.244.0.0/24", "fd00:10:244:1::/64"], "fd00:10:244::/62"),
     ],
 )
-def test_the_range_of_all_pods(own: str, others: list[str], around: str):
+def test_the_cluster_cidr_is_determined(own: str, others: list[str], around: str):
     assert guess_cluster_cidr(own, others) == around

@@ -86,7 +86,7 @@ def test_what_is_harmless_is_reported(flag: str, message: str, capsys: pytest.Ca
     assert message in line
 
 
-def test_defaults_are_accepted_without_a_word(capsys: pytest.CaptureFixture[str]) -> None:
+def test_default_values_are_accepted_silently(capsys: pytest.CaptureFixture[str]) -> None:
     gates = "--feature-gates=WatchList=true,HPAScaleToZero=true,ContainerStopSignals=false,NodeSwap=true"
     found = read(gates, "--allow-privileged", "--disable-admission-plugins=AlwaysPullImages")
     assert found | {"feature_gates": {}} == read()

@@ -192,7 +192,7 @@ class TestByDefault:
         refusal = plane.call("GET", PODS, user="", Authorization=f"Bearer {token}")
         assert 'User "system:serviceaccount:default:robot" cannot list' in refusal["message"]
 
-    def test_definitions_and_webhooks_can_be_installed(self, plane: Plane) -> None:
+    def test_crds_and_webhooks_can_be_installed(self, plane: Plane) -> None:
         version = {
             "name": "v1",
             "served": True,
@@ -240,7 +240,7 @@ class TestByDefault:
                 server.shutdown()
                 thread.join()
 
-    def test_an_event_is_on_its_socket_before_the_answer(self, plane: Plane) -> None:
+    def test_a_watch_event_is_sent_before_the_response(self, plane: Plane) -> None:
         late = 0
         with closing(plane.connect()) as watcher, closing(plane.connect()) as writer:
             watcher.request("GET", f"{MAPS}?watch=true")

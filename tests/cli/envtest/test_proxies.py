@@ -95,7 +95,7 @@ class Echo(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def test_an_extension_server_learns_whom_to_trust_and_sees_that_certificate(plane: Plane) -> None:
+def test_an_extension_server_gets_the_trusted_ca_and_sees_the_proxy_certificate(plane: Plane) -> None:
     data = plane.call("GET", "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication")[
         "data"
     ]

@@ -31,7 +31,7 @@ def test_nothing_is_set_without_flags():
     assert run() == {}
 
 
-def test_a_token_file(tmp_path):
+def test_a_token_file_flag_configures_authentication(tmp_path):
     file = tmp_path / "tokens.csv"
     file.write_text('secret,jane,7,"dev,ops"\nother,joe,8\n')
     assert run("--token-auth-file", file)["tokens"] == {
@@ -42,7 +42,7 @@ def test_a_token_file(tmp_path):
     assert "must have at least 3 columns" in run("--token-auth-file", file)
 
 
-def test_a_key_for_tokens(tmp_path):
+def test_a_flag_sets_the_token_signing_key(tmp_path):
     file = tmp_path / "sa.key"
     file.write_bytes(generate_token_signing_key(SeededRandom(1)))
     key = run("--service-account-signing-key-file", file)["authentication"].signing_key
@@ -51,7 +51,7 @@ def test_a_key_for_tokens(tmp_path):
     assert f"--service-account-signing-key-file {file}" in run("--service-account-signing-key-file", file)
 
 
-def test_more_keys_and_the_longest_time_of_tokens(tmp_path):
+def test_flags_set_further_keys_and_the_maximum_token_lifetime(tmp_path):
     files = [tmp_path / name for name in ("a", "b")]
     for number, file in enumerate(files):
         file.write_bytes(generate_token_signing_key(SeededRandom(number)))
@@ -70,7 +70,7 @@ def test_more_keys_and_the_longest_time_of_tokens(tmp_path):
     ("more", "prefix"),
     [((), "https://x.org#"), (("--oidc-username-prefix", "-"), ""), (("--oidc-username-claim", "email"), "")],
 )
-def test_a_provider(more, prefix):
+def test_flags_configure_an_oidc_provider(more, prefix):
     options = run(*OIDC, "--oidc-required-claim", "hd=x", *more)["authentication"]
     (provider,) = options.configuration.jwt
     assert provider.claim_mappings.username.prefix == prefix
@@ -87,7 +87,7 @@ def test_a_provider(more, prefix):
         ((*OIDC, "--oidc-signing-algs", "none"), 'unsupported signing alg: "none"'),
     ],
 )
-def test_mistakes(arguments, message):
+def test_invalid_access_flags_are_rejected(arguments, message):
     assert message in run(*arguments)
 
 

@@ -46,7 +46,7 @@ KINDS: dict[str, tuple[Callable[[Path], Any], str, tuple[str, str], str]] = {
 
 
 @pytest.mark.parametrize(("read", "text", "change", "message"), KINDS.values(), ids=KINDS)
-def test_a_kind_of_file(
+def test_each_kind_of_file_is_read_in_any_encoding_and_errors_name_it(
     read: Callable[[Path], Any], text: str, change: tuple[str, str], message: str, tmp_path: Path
 ) -> None:
     path = tmp_path / "file"

@@ -90,7 +90,7 @@ def listen(host: str) -> None:
         ),
     ],
 )
-def test_hosts(given: str, wanted: str) -> None:
+def test_valid_host_names_are_accepted(given: str, wanted: str) -> None:
     assert CliRunner().invoke(listen, ["--host", given]).output == f"{wanted}\n"
 
 

@@ -138,7 +138,7 @@ async def test_a_certificate_is_renewed_before_it_ends(admin: Admin):
     assert validity_period(renewed.current.client_certificate_data)[1] > NOW + 300 * DAY
 
 
-async def test_a_cluster_without_tokens_lets_nobody_in(admin: Admin):
+async def test_a_cluster_without_tokens_rejects_every_join(admin: Admin):
     token = JoinToken.new(ca_cert_hashes(admin.connection.ca)[0], SeededRandom(1))
     assert "accepts no new nodes" in await admin.refusal(token)
     names = {each.metadata.name for each in await admin.client.list(ClusterRoleBinding)}
@@ -157,7 +157,7 @@ async def test_a_cluster_without_tokens_lets_nobody_in(admin: Admin):
         ("abcdef.0123456789abcdef@sha256:12", "", "'sha256:12' is not a hash"),
     ],
 )
-async def test_how_a_token_is_read(text: str, authority: str, expected: JoinToken | str):
+async def test_a_join_token_is_parsed(text: str, authority: str, expected: JoinToken | str):
     if isinstance(expected, JoinToken):
         assert JoinToken.parse(text, authority) == expected
         return

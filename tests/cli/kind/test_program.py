@@ -33,7 +33,7 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
 
 
 @pytest.mark.long
-def test_the_life_of_a_cluster(shell: Shell) -> None:
+def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
     other = kubeconfig.build_kubeconfig("kind-real", "https://127.0.0.1:1", ca=b"", token="t")
     kubeconfig.write(shell.kubeconfig, other)
     shell.install("--runtime simulated")
@@ -74,7 +74,7 @@ def test_a_failed_start_leaves_no_cluster(shell: Shell) -> None:
 
 
 @pytest.mark.long
-def test_mistakes_are_named(shell: Shell) -> None:
+def test_usage_errors_are_reported(shell: Shell) -> None:
     shell.install("--runtime simulated")
     for command, message in {
         "build node-image": "kind build is not supported",

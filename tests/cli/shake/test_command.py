@@ -95,7 +95,7 @@ OPERATOR = ("sh", "-c", f"echo $$ >> pids; exec {shlex.quote(sys.executable)} -I
 
 @needs.proc
 @pytest.mark.long
-def test_a_finding_and_its_replay(tmp_path: Path) -> None:
+def test_a_finding_is_reported_and_can_be_replayed(tmp_path: Path) -> None:
     with running(tmp_path, "--test", DAEMON, "--only", KILL, "-o", "json", "--", *OPERATOR) as process:
         output, errors = process.communicate()
         assert (process.returncode, errors) == (
@@ -217,7 +217,7 @@ def test_a_panic_is_printed_while_the_first_run_is_still_going(tmp_path: Path) -
 
 @needs.proc
 @pytest.mark.long
-def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
+def test_an_operator_that_exits_at_once_is_reported(tmp_path: Path) -> None:
     with running(
         tmp_path, "--test", "true", "sh", "-c", "sleep 600 & echo $! > pids; echo no luck; exit 3"
     ) as process:
@@ -230,7 +230,7 @@ def test_an_operator_that_ends_at_once(tmp_path: Path) -> None:
 
 @needs.proc
 @pytest.mark.long
-def test_a_program_that_does_not_exist() -> None:
+def test_a_missing_program_is_reported() -> None:
     with pytest.raises(ShakeSetupError, match="cannot start no-such-operator: No such file"):
         shake(["no-such-operator"], "true", nodes=0)
 
@@ -262,7 +262,7 @@ def test_a_program_that_does_not_exist() -> None:
         ("--test true --junit missing/junit.xml operator", f"cannot write missing{os.sep}junit.xml"),
     ],
 )
-def test_mistakes_in_the_flags(
+def test_invalid_flags_are_rejected(
     arguments: str, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)

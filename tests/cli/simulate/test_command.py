@@ -105,7 +105,7 @@ def test_a_signal_ends_the_run_and_keeps_the_report(
         ("duration: 1m\nworkloads: []", ":2: workloads: a list of 1 or more"),
     ],
 )
-def test_a_mistake_is_one_line(text: str | None, message: str, folder: Path) -> None:
+def test_a_usage_error_is_one_line(text: str | None, message: str, folder: Path) -> None:
     if text is not None:
         (folder / "s.yaml").write_text(text)
     done = kube("simulate", "s.yaml", home=folder)

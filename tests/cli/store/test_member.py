@@ -20,7 +20,7 @@ def options(of: object) -> set[str]:
     return {parameter.name for parameter in of.params}  # type: ignore[attr-defined]  # a command's
 
 
-def test_whatever_serve_takes_but_members_of_its_own() -> None:
+def test_member_takes_every_option_of_serve_except_replicas() -> None:
     assert options(serve) - options(member) == {"replicas"}
 
 
@@ -43,7 +43,9 @@ def test_whatever_serve_takes_but_members_of_its_own() -> None:
         ),
     ],
 )
-def test_refusals(flags: list[str], reason: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_member_options_are_rejected(
+    flags: list[str], reason: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Before it is anybody's member."""
     monkeypatch.setattr(command, "exit_on_ctrl_c", lambda: None)
     monkeypatch.setattr("kube.base.logging.configure", lambda **_: None)
@@ -54,7 +56,7 @@ def test_refusals(flags: list[str], reason: str, tmp_path: Path, monkeypatch: py
 
 
 @pytest.mark.long
-async def test_it_compacts_limits_and_tells_of_itself(tmp_path: Path) -> None:
+async def test_a_member_compacts_enforces_limits_and_reports_its_status(tmp_path: Path) -> None:
     url = "http://127.0.0.1:0"
     process = kube(
         tmp_path,

@@ -53,7 +53,7 @@ def refusal(*arguments: str, module: str = "") -> str:
 
 
 @pytest.mark.long
-async def test_what_is_written_is_there_at_the_next_start(tmp_path: Path) -> None:
+async def test_data_survives_a_restart(tmp_path: Path) -> None:
     data = str(tmp_path / "data")
     for wanted in ("", "k\nv\n"):
         with serving(tmp_path, "--data-dir", data) as facts:
@@ -72,7 +72,7 @@ def test_a_later_start_needs_no_number_of_replicas(tmp_path: Path) -> None:
             assert facts["replicas"] == 3
 
 
-def test_pages_on_a_port_of_their_own(tmp_path: Path) -> None:
+def test_status_pages_are_served_on_their_own_port(tmp_path: Path) -> None:
     with serving(tmp_path, "--listen-metrics-urls", "http://127.0.0.1:0", "--replicas", "3") as facts:
         [url] = facts["metrics"]  # type: ignore[misc]  # as above
         with urllib.request.urlopen(f"{url}/health", timeout=10) as answer:
@@ -87,7 +87,7 @@ def short_path() -> Iterator[Path]:
 
 
 @pytest.mark.long
-async def test_unix_sockets_are_made_and_taken_away(tmp_path: Path, short_path: Path) -> None:
+async def test_unix_sockets_are_created_and_removed(tmp_path: Path, short_path: Path) -> None:
     path, pages = short_path / "store", short_path / "pages"
     with socket.socket(socket.AF_UNIX) as killed:
         killed.bind(str(path))  # the socket of a store that was killed
@@ -159,13 +159,13 @@ async def test_unix_sockets_are_made_and_taken_away(tmp_path: Path, short_path: 
         pytest.param(["--cert-file", "nowhere"], "'nowhere' does not exist", id="no file"),
     ],
 )
-def test_refusals(arguments: list[str], line: str) -> None:
+def test_invalid_serve_options_are_rejected(arguments: list[str], line: str) -> None:
     free = [] if "--listen-client-urls" in arguments else ["--listen-client-urls", "http://127.0.0.1:0"]
     assert line in refusal(*arguments, *free)
 
 
 @pytest.mark.long
-async def test_tls(tmp_path: Path) -> None:
+async def test_the_store_serves_tls(tmp_path: Path) -> None:
     """With the flags of etcd, and a loop that is not asyncio's own."""
     authority = Authority(tmp_path, "authority")
     certificate, key = authority.pair("server")
@@ -187,7 +187,7 @@ async def test_tls(tmp_path: Path) -> None:
         assert (await stranger("get", "k")).code == 1
 
 
-def test_certificates_that_are_none(tmp_path: Path) -> None:
+def test_invalid_certificates_are_rejected(tmp_path: Path) -> None:
     (tmp_path / "x").write_text("x")
     pair = ["--cert-file", str(tmp_path / "x"), "--key-file", str(tmp_path / "x")]
     assert "no certificate in PEM form" in refusal("--listen-client-urls", "https://127.0.0.1:0", *pair)
@@ -213,16 +213,16 @@ def test_without_the_extra_the_command_that_installs_it_is_named() -> None:
         ("1.h", 3600),
     ],
 )
-def test_durations(text: str, wanted: float) -> None:
+def test_duration_flags_are_parsed(text: str, wanted: float) -> None:
     assert parse_etcd_duration(text) == wanted
 
 
 @pytest.mark.parametrize("text", ["", "h", "1x", "-1h", "1d", "\u00b2", "5s1"])
-def test_what_is_no_duration(text: str) -> None:
+def test_an_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(CommandError, match="is not a duration"):
         parse_etcd_duration(text)
 
 
-def test_urls() -> None:
+def test_url_flags_are_parsed() -> None:
     found = parse_listen_urls("http://127.0.0.1:1, https://[::1]:2", "--flag")
     assert found == [Address(False, "127.0.0.1", 1), Address(True, "::1", 2)]

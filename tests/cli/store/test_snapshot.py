@@ -78,7 +78,7 @@ def test_status_as_a_table_and_as_json(backup: Path) -> None:
 
 
 @pytest.mark.parametrize("replicas", [1, 3])
-def test_a_restored_store_goes_on_under_an_id_of_its_own(backup: Path, tmp_path: Path, replicas: int) -> None:
+def test_a_restored_store_gets_its_own_id(backup: Path, tmp_path: Path, replicas: int) -> None:
     done = run("restore", backup, "--data-dir", tmp_path / "new", "--replicas", replicas)
     assert done.exit_code == 0, done.output
     before, after = read_store_info(tmp_path / "store"), read_store_info(tmp_path / "new")
@@ -88,7 +88,7 @@ def test_a_restored_store_goes_on_under_an_id_of_its_own(backup: Path, tmp_path:
     assert asyncio.run(write(tmp_path / "new", replicas, 30)) == 30
 
 
-def test_a_restored_store_may_go_on_in_a_later_revision(backup: Path, tmp_path: Path) -> None:
+def test_a_restored_store_may_continue_at_a_later_revision(backup: Path, tmp_path: Path) -> None:
     """As etcdutl's, for clients that have seen revisions which the backup lacks."""
     flags = ("--bump-revision", 1_000_000, "--mark-compacted")
     assert run("restore", backup, "--data-dir", tmp_path / "new", *flags).exit_code == 0
@@ -129,7 +129,7 @@ def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_
     assert cluster_id(each.id for each in build_initial_members(urls, "etcd-cluster")) not in ids
 
 
-def test_what_one_member_has_is_saved_where_the_others_are_lost(backup: Path, tmp_path: Path) -> None:
+def test_one_members_data_is_saved_if_the_others_are_lost(backup: Path, tmp_path: Path) -> None:
     cluster = "a=http://h:1,b=http://h:2"
     run("restore", backup, "--data-dir", tmp_path / "a", "--name", "a", "--initial-cluster", cluster)
     done = run("save", tmp_path / "left", "--data-dir", tmp_path / "a")
@@ -140,7 +140,7 @@ def test_what_one_member_has_is_saved_where_the_others_are_lost(backup: Path, tm
     assert asyncio.run(write(tmp_path / "new", 1, 0)) == 20
 
 
-def test_a_sound_member_is_saved_beside_a_damaged_one(tmp_path: Path) -> None:
+def test_an_intact_member_is_saved_beside_a_damaged_one(tmp_path: Path) -> None:
     asyncio.run(write(tmp_path / "store", 3, 20))
     for segment in (tmp_path / "store" / "member-2").glob("*.wal"):
         segment.write_bytes(b"x" * segment.stat().st_size)
@@ -156,7 +156,7 @@ def test_a_sound_member_is_saved_beside_a_damaged_one(tmp_path: Path) -> None:
     assert max(revisions) == 21
 
 
-def test_what_can_not_be_done_is_said_in_one_line(backup: Path, tmp_path: Path) -> None:
+def test_an_impossible_operation_is_reported_in_one_line(backup: Path, tmp_path: Path) -> None:
     store, new = tmp_path / "store", tmp_path / "new"
     assert "is not empty" in refused("restore", backup, "--data-dir", store)
     assert "No such file" in refused("status", tmp_path / "none")
@@ -201,7 +201,7 @@ class _Cut(BaseException):
 
 
 @pytest.mark.parametrize("steps", range(9))
-def test_a_restore_that_was_cut_short_is_no_store_and_is_done_again(
+def test_an_interrupted_restore_leaves_no_store_and_can_be_repeated(
     backup: Path, tmp_path: Path, steps: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """After any of the files has its name: an empty store in its place would look like the loss of

@@ -15,7 +15,7 @@ def test_the_command_saves_a_running_cluster(tmp_path):
     assert Snapshot.load(tmp_path / "saved").settings["scheduler"] is False
 
 
-def test_mistakes_end_with_one_line(tmp_path):
+def test_usage_errors_end_with_one_line(tmp_path):
     file = tmp_path / "shop"
     file.write_bytes(b"kube-actors snapshot 1\n\x1f\x8b")
     damaged = CliRunner().invoke(kube, ["up", "--from", str(file)])

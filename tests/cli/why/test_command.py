@@ -30,7 +30,7 @@ def ask(*arguments: str) -> tuple[int, str]:
     return done.exit_code, done.output
 
 
-def test_it_answers_for_any_kubeconfig(kube_server: KubeServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_why_works_with_any_kubeconfig(kube_server: KubeServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KUBECONFIG")
     given = ("--kubeconfig", kube_server.kubeconfig)
     assert ask("nothing", *given) == (1, 'Error: pods "nothing" not found\n')

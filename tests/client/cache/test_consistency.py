@@ -77,7 +77,7 @@ async def test_a_key_waits_until_all_of_its_writes_are_in_the_caches(world):
     assert world.skipped == ["pods", "pods"]
 
 
-async def test_nobody_is_woken_who_has_not_asked(world):
+async def test_only_waiting_keys_are_woken(world):
     world.work = lambda: world.client.create(pod())
     await world.reconciler.reconcile("x")
     world.pods.advance_version("101")
@@ -85,7 +85,7 @@ async def test_nobody_is_woken_who_has_not_asked(world):
     assert await world.run()
 
 
-async def test_reading_and_other_resources_are_nothing_to_wait_for(world):
+async def test_reads_and_other_resources_cause_no_wait(world):
     world.api.put(pod())
 
     async def work():
@@ -121,7 +121,7 @@ class Lossy:
         pytest.param(asyncio.CancelledError(), id="cancelled"),
     ],
 )
-async def test_a_write_whose_answer_is_lost_is_waited_for(world, name, error):
+async def test_a_write_whose_response_is_lost_is_waited_for(world, name, error):
     lossy = TypedClient(WriteRecordingTransport(Lossy(world.api.transport(), error), lambda: False))
     world.work = lambda: lossy.create(Pod(metadata=ObjectMeta(name=name, generate_name="web-")))
     with pytest.raises(type(error)):
@@ -135,7 +135,7 @@ async def test_a_write_whose_answer_is_lost_is_waited_for(world, name, error):
     assert await world.run()
 
 
-async def test_nothing_is_looked_up_of_a_write_that_no_cache_shows(world):
+async def test_a_write_that_no_cache_shows_causes_no_lookup(world):
     """Reviews of rights can't be read, so a question about one would fail for ever."""
     lossy = TypedClient(
         WriteRecordingTransport(Lossy(world.api.transport(), ConnectionFailedError("reset")), lambda: False)
@@ -147,7 +147,7 @@ async def test_nothing_is_looked_up_of_a_write_that_no_cache_shows(world):
     assert await world.run()
 
 
-async def test_a_conflict_is_waited_out(world):
+async def test_a_conflict_waits_for_the_cache_to_catch_up(world):
     old = world.api.put(pod())
     world.api.put(pod())
     world.work = lambda: world.client.update(old)
@@ -170,7 +170,7 @@ def free(world: World) -> Callable[[], Awaitable[Pod]]:
     return lambda: world.client.patch(Pod, "a", {"metadata": {"finalizers": None}})
 
 
-async def test_a_write_that_came_too_late_waits_for_the_cache_to_see_the_end(world):
+async def test_a_write_to_a_deleted_object_waits_for_the_cache_to_see_the_deletion(world):
     """Otherwise the finalizer would be removed again and again, and the pod counted each time."""
     held = world.api.put(pod())
     world.pods.put(held)
@@ -198,7 +198,7 @@ async def test_an_object_is_not_gone_because_something_else_was_not_found(world)
     assert await world.run()
 
 
-async def test_removing_the_last_finalizer_of_what_is_going_is_its_end(world):
+async def test_removing_the_last_finalizer_of_a_terminating_object_counts_as_its_deletion(world):
     """The answer is the object with the version that the cache already has."""
     held = world.api.put(with_metadata(pod(), finalizers=("a.example/b",), deletion_timestamp=GOING))
     world.pods.put(held)
@@ -240,7 +240,7 @@ async def test_a_deletion_without_a_version_is_seen_when_the_object_goes(world):
     assert await world.run()
 
 
-async def test_a_deletion_whose_answer_is_lost_is_waited_for(world):
+async def test_a_deletion_whose_response_is_lost_is_waited_for(world):
     held = world.api.put(pod())
     world.pods.put(held)
     lossy = TypedClient(
@@ -256,7 +256,7 @@ async def test_a_deletion_whose_answer_is_lost_is_waited_for(world):
     assert await world.run()
 
 
-async def test_nothing_can_be_looked_up_of_a_collection(world):
+async def test_a_collection_write_causes_no_lookup(world):
     world.api.fail("deletecollection", service_unavailable("no leader"))
     world.work = lambda: world.client.delete_collection(Pod)
     with pytest.raises(ApiError):
@@ -264,7 +264,7 @@ async def test_nothing_can_be_looked_up_of_a_collection(world):
     assert await world.run()
 
 
-async def test_what_was_refused_has_changed_nothing(world):
+async def test_a_rejected_write_causes_no_wait(world):
     world.api.fail("create", forbidden("pods", "a", "quota"))
     world.work = lambda: world.client.create(pod())
     with pytest.raises(ApiError):
@@ -273,7 +273,7 @@ async def test_what_was_refused_has_changed_nothing(world):
     assert [each.verb for each in world.api.requests] == ["create"]
 
 
-async def test_who_is_stopped_writes_nothing_more(world):
+async def test_a_stopped_client_writes_nothing_more(world):
     world.stopped = True
     await world.client.list(Pod)
     writing = asyncio.get_running_loop().create_task(world.client.create(pod()))

@@ -120,7 +120,7 @@ async def test_a_handler_can_be_added_late_and_removed(world):
         assert late == ["a", "b"]
 
 
-async def test_an_index(world):
+async def test_an_informer_maintains_an_index(world):
     world.api.put(pod("a", node="n1"))
     async with world.informer(indexes={"node": lambda obj: (obj.spec.node_name,)}) as informer:
         await informer.wait_synced()

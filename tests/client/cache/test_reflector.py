@@ -28,7 +28,7 @@ def synced(reflector: Reflector[Pod], version: str = "10", now: float = 0.0) -> 
     return reflector.watch(now)
 
 
-def test_the_first_list_takes_any_version_and_the_watch_goes_on_from_it(reflector):
+def test_the_first_list_accepts_any_version_and_the_watch_continues_from_it(reflector):
     assert reflector.start() == ListObjectsInstruction("0")
     assert not reflector.synced
     watch = synced(reflector)
@@ -83,7 +83,7 @@ def test_failed_lists_back_off_up_to_a_bound_and_forget_after_two_quiet_minutes(
     assert reflector.on_list_failed(errors.internal_error("x"), 121).after < 1.6
 
 
-def test_the_server_may_ask_for_more_patience(reflector):
+def test_the_server_may_ask_for_a_longer_retry_delay(reflector):
     assert reflector.on_list_failed(errors.too_many_requests("busy", 45), 0).after == 45
 
 
@@ -113,7 +113,7 @@ def test_other_failures_of_a_list_leave_the_cache_alone(reflector):
     ],
     ids=["busy", "refused", "reset", "expired", "forbidden"],
 )
-def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(reflector, error, expected):
+def test_a_rejected_watch_is_retried_without_a_relist(reflector, error, expected):
     synced(reflector)
     again = reflector.on_watch_failed(error, 0)
     assert isinstance(again, expected)
@@ -143,7 +143,7 @@ def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(refl
         "reset",
     ],
 )
-def test_how_it_goes_on_when_the_stream_ends(reflector, error, seen, after, expected):
+def test_the_end_of_a_stream_decides_the_next_request(reflector, error, seen, after, expected):
     synced(reflector)
     if seen:
         reflector.apply_event(WatchEvent("MODIFIED", pod("a", "11")))

@@ -88,7 +88,7 @@ def test_replace_returns_deletions_updates_and_additions():
     assert changes == [(vanished, None), (None, came), (changed, newer)]
 
 
-def test_an_object_made_again_is_a_deletion_and_an_addition_that_replace_makes_one_by_one():
+def test_replace_yields_a_recreated_object_as_a_deletion_and_then_an_addition():
     store: Indexer[Pod] = Indexer()
     old, new = pod("a", uid="1"), pod("a", uid="2")
     store.put(old)
@@ -97,7 +97,7 @@ def test_an_object_made_again_is_a_deletion_and_an_addition_that_replace_makes_o
     assert list(store.replace([new])) == [(None, new)]
 
 
-def test_replace_goes_on_where_it_was_left():
+def test_replace_resumes_where_it_stopped():
     store = Indexer()
     goal = [pod(str(number)) for number in range(10)]
     lazily = store.replace(goal)
@@ -163,7 +163,7 @@ steps = st.lists(
 
 @pytest.mark.long
 @given(steps)
-def test_whoever_follows_the_changes_has_the_same_content_and_indexes_agree(todo):
+def test_replaying_the_changes_gives_the_same_content_and_indexes_agree(todo):
     store = Indexer({"node": by_node})
     followed: dict[str, Pod] = {}
     for action, objects in todo:

@@ -72,7 +72,7 @@ async def eventually(condition) -> None:
     raise AssertionError("it never came to be")
 
 
-async def test_a_pod_lives_and_dies(world):
+async def test_a_pod_is_created_and_deleted(world):
     client = world.client()
     made = await client.create(pod("a", app="web"))
     assert made.metadata.uid == "uid-1"
@@ -209,7 +209,7 @@ async def test_429_is_tried_again_for_as_long_as_the_server_asks(world):
     ],
     ids=["no time named", "write met a fault", "read met a fault", "fault without a time", "ten retries"],
 )
-async def test_requests_that_are_repeated(world, answer, call, tries):
+async def test_retryable_requests_are_repeated(world, answer, call, tries):
     async def refuse(_: web.Request) -> web.StreamResponse:
         code, headers = answer
         return failure(code, "", "no", headers)
@@ -232,7 +232,7 @@ async def test_an_error_without_a_status_gets_its_reason_from_the_code(world):
     assert failed.value.causes[0].message == "bad gateway"
 
 
-async def test_an_answer_that_is_not_an_object_is_an_error(world):
+async def test_a_response_that_is_not_an_object_is_an_error(world):
     async def html(_: web.Request) -> web.StreamResponse:
         return web.Response(text="<html>")
 
@@ -241,7 +241,7 @@ async def test_an_answer_that_is_not_an_object_is_an_error(world):
         await world.client().get(Pod, "a")
 
 
-async def test_unknown_fields_in_an_answer_are_ignored(world):
+async def test_unknown_fields_in_a_response_are_ignored(world):
     async def newer(_: web.Request) -> web.StreamResponse:
         return json(
             {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "a"}, "spec": {"fromTheFuture": 1}}
@@ -261,7 +261,7 @@ async def test_metrics_do_not_show_the_password_in_the_url(world):
     )
 
 
-async def test_a_refused_connection():
+async def test_a_refused_connection_raises_an_error():
     client = Client(HTTPTransport(Connection("http://127.0.0.1:1")))
     with pytest.raises(ConnectionFailedError) as failed:
         await client.list(Pod)
@@ -293,7 +293,7 @@ async def test_a_name_that_would_change_the_path_is_refused(world, name):
     ],
     ids=["token", "password", "impersonation"],
 )
-async def test_credentials(world, connection, headers):
+async def test_credentials_are_sent_with_requests(world, connection, headers):
     await world.client(**connection).list(Pod)
     sent = world.server.seen[0].headers
     for name, value in headers.items():
@@ -389,7 +389,7 @@ async def test_a_client_certificate_names_the_user(secure, authority):
     assert (await client.get(ConfigMap, "a")).data == {"user": "jane"}
 
 
-async def test_an_unknown_authority_is_refused_unless_told_otherwise(secure):
+async def test_an_unknown_ca_is_rejected_unless_verification_is_off(secure):
     with pytest.raises(ConnectionFailedError, match="certificate verify failed"):
         await secure.client(ca=CertificateAuthority.create(time.time(), SeededRandom(2)).certificate).get(
             ConfigMap, "a"
@@ -415,7 +415,7 @@ async def test_the_name_in_the_certificate_must_fit(secure, authority):
     ],
     ids=["authority", "client"],
 )
-async def test_certificates_that_cannot_be_used(secure, connection, message):
+async def test_unusable_certificates_are_reported(secure, connection, message):
     with pytest.raises(KubeconfigError, match=message):
         await secure.client(**connection).get(ConfigMap, "a")
 
@@ -573,7 +573,7 @@ async def test_a_client_by_kubeconfig(world, tmp_path):
 
 
 @pytest.mark.long
-async def test_a_list_that_compresses_like_a_bomb_is_read_again_without_compression(world):
+async def test_a_list_that_is_a_compression_bomb_is_read_again_without_compression(world):
     async def respond(request):
         response = json({"items": [{"data": {"a": " " * 1_000_000}}] * 60})
         response.enable_compression()

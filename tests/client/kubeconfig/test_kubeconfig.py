@@ -322,7 +322,7 @@ def test_a_file_that_is_named_must_exist(tmp_path):
         "not base64",
     ],
 )
-def test_what_cannot_be_used_is_said(tmp_path, text, context, error, message):
+def test_an_unusable_kubeconfig_is_reported(tmp_path, text, context, error, message):
     path = tmp_path / "config"
     path.write_text(text, encoding="utf-8")
     with pytest.raises(error, match=message):
@@ -363,7 +363,7 @@ def test_what_cannot_be_used_is_said(tmp_path, text, context, error, message):
         "odd space",
     ],
 )
-def test_what_is_no_kubeconfig_is_said_in_one_line(tmp_path, text, message):
+def test_an_invalid_kubeconfig_is_reported_in_one_line(tmp_path, text, message):
     path = tmp_path / "config"
     path.write_text(text, encoding="utf-8")
     with pytest.raises(KubeconfigError, match=r"error loading config file .*config: ") as malformed:
@@ -382,7 +382,7 @@ def made() -> Kubeconfig:
     )
 
 
-def test_what_is_written_can_be_read_by_its_owner_alone_and_resolves_to_the_same(tmp_path):
+def test_a_written_kubeconfig_is_private_and_round_trips(tmp_path):
     path = tmp_path / "new" / "config"
     kubeconfig.write(path, made())
     found = kubeconfig.load(path).connection()
@@ -496,7 +496,7 @@ def test_a_mistake_in_what_is_used_names_its_file_line_and_field(
     assert str(error.value).startswith(f"{tmp_path}{os.sep}{place}")
 
 
-def test_an_authority_that_is_no_certificate_names_its_line(tmp_path: Path) -> None:
+def test_an_invalid_ca_certificate_is_reported_with_its_line(tmp_path: Path) -> None:
     path = tmp_path / "config"
     path.write_text(
         "current-context: x\ncontexts: [{name: x, context: {cluster: c}}]\n"

@@ -62,7 +62,7 @@ def test_a_lease_that_was_given_up_may_be_taken_at_once():
     assert claim.lease_duration_seconds == 15
 
 
-def test_a_renewal_keeps_when_and_how_often_it_was_acquired():
+def test_a_renewal_keeps_the_acquire_time_and_the_transition_count():
     candidate = LeaseCandidateState("me", ElectionConfig())
     candidate.record_lease_write(replace(lease("x"), spec=candidate.build_acquired_lease_spec(5.0)), 100.0)
     again = candidate.build_acquired_lease_spec(7.0)
@@ -221,7 +221,7 @@ async def test_a_renewal_that_hangs_counts_as_failed(world):
     await settle()
 
 
-async def test_a_candidate_watches_the_lease_and_asks_for_nothing(world):
+async def test_a_candidate_watches_the_lease_and_does_not_poll(world):
     world.run("a")
     await settle()
     world.run("b")
@@ -260,7 +260,7 @@ async def test_a_leader_that_sees_another_in_the_lease_stops_at_its_next_renewal
     assert world.lease().holder_identity == "b"
 
 
-async def test_a_lease_that_is_deleted_stays_its_holders(world):
+async def test_a_deleted_lease_stays_with_its_holder(world):
     world.run("a")
     await settle()
     world.run("b")
@@ -272,7 +272,7 @@ async def test_a_lease_that_is_deleted_stays_its_holders(world):
     assert world.lease().holder_identity == "a"
 
 
-async def test_nothing_is_waited_for_after_a_predecessor_that_has_ended(world):
+async def test_a_candidate_does_not_wait_for_a_predecessor_that_has_exited(world):
     world.run("a", config=ElectionConfig(release_on_cancel=False))
     await settle()
     world.tasks["a"].cancel()
@@ -283,7 +283,7 @@ async def test_nothing_is_waited_for_after_a_predecessor_that_has_ended(world):
 
 
 @pytest.mark.parametrize("hours", [-1, 1])
-async def test_a_host_whose_clock_is_wrong_takes_nothing_and_loses_nothing(world, hours):
+async def test_a_skewed_clock_neither_takes_nor_loses_the_lease(world, hours):
     """The candidate's own clock counts from when it saw the Lease change; the times in the Lease do not
     count.
     """
@@ -299,7 +299,7 @@ async def test_a_host_whose_clock_is_wrong_takes_nothing_and_loses_nothing(world
     assert world.leading == ["b"]
 
 
-async def test_a_process_that_was_stopped_writes_nothing_that_another_may_do_now(world):
+async def test_a_suspended_process_does_not_write_after_losing_the_lease(world):
     """The process continues where it was stopped: in the middle of a request, and before any of its timers."""
     stopped = [0.0]
     elector = world.run("a", elapsed=lambda: world.clock.monotonic() + stopped[0])
@@ -316,7 +316,7 @@ async def test_a_process_that_was_stopped_writes_nothing_that_another_may_do_now
     writing.cancel()  # as the component that leads no longer is
 
 
-async def test_the_lease_is_released_although_the_answer_to_the_last_renewal_never_came(world):
+async def test_the_lease_is_released_although_the_last_renewal_got_no_response(world):
     world.run("a")
     await settle()
     [found] = world.api.objects.values()

@@ -32,7 +32,7 @@ from kube.controllers.certificates.cleaner import DAY, HOUR, compute_csr_deletio
     ],
     ids=["waiting", "approved", "signed", "denied", "failed"],
 )
-def test_the_end(types, certificate, lifetime):
+def test_a_csr_expires_by_its_state(types, certificate, lifetime):
     conditions = tuple(
         CertificateSigningRequestCondition(
             type=type_, status="True", last_update_time=time_from_unix_seconds(1100)
@@ -46,7 +46,7 @@ def test_the_end(types, certificate, lifetime):
     )
 
 
-def test_a_request_goes_with_its_certificate():
+def test_a_csr_is_deleted_when_its_certificate_expires():
     certificate = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
     end = load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     condition = CertificateSigningRequestCondition(
@@ -59,7 +59,7 @@ def test_a_request_goes_with_its_certificate():
     )
 
 
-async def test_a_request_without_an_answer_goes_after_a_day(cluster):
+async def test_a_pending_csr_is_deleted_after_a_day(cluster):
     cluster.run("csrcleaner")
     key = Ed25519PrivateKey.generate()
     request = (

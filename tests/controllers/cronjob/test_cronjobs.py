@@ -100,7 +100,7 @@ async def test_a_job_starts_each_minute(ticking):
     await ticking.cluster.until(idle)
 
 
-async def test_forbidden_jobs_wait_and_replaced_ones_go(ticking):
+async def test_forbid_makes_jobs_wait_and_replace_deletes_them(ticking):
     await ticking.client.create(cron_job(concurrency_policy="Forbid"))
     await ticking.pass_minute()
     (first,) = await ticking.jobs_become(1)

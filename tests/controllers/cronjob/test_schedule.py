@@ -36,7 +36,7 @@ DUE = {
 
 
 @pytest.mark.parametrize(("held", "later", "at", "missed"), DUE.values(), ids=DUE)
-def test_the_latest_time_counts(held, later, at, missed):
+def test_the_most_recent_schedule_time_is_used(held, later, at, missed):
     found = most_recent_schedule_time(
         held, parse_schedule(held), to_datetime(START + later), with_deadline=True
     )
@@ -55,7 +55,7 @@ def test_the_next_time_follows_the_zone():
     )
 
 
-def test_a_day_that_never_comes_is_an_error():
+def test_an_impossible_date_is_an_error():
     held = cron_job("0 0 30 2 *")
     with pytest.raises(CronError, match="less than 1 second"):
         most_recent_schedule_time(held, parse_schedule(held), to_datetime(START), with_deadline=True)

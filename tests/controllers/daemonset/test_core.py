@@ -137,7 +137,7 @@ OUT = Taint(key="gpu", effect="NoExecute")
         ),
     ],
 )
-def test_should_run(pod_spec, on, wanted):
+def test_a_daemon_pod_should_run_only_on_eligible_nodes(pod_spec, on, wanted):
     assert node_should_run_daemon_pod(daemon_set(**pod_spec), on) == wanted
 
 
@@ -205,7 +205,7 @@ def names(pods):
         pytest.param([], [pod("a", scheduled=False), pod("b")], [], ["a"], [], id="node-gone"),
     ],
 )
-def test_manage(nodes, pods, create, delete, ended):
+def test_manage_creates_and_deletes_pods_per_node(nodes, pods, create, delete, ended):
     plan = plan_one_pod_per_node(view(daemon_set(), nodes, pods))
     assert (plan.create, names(plan.delete), names(plan.ended)) == (create, delete, ended)
 
@@ -281,7 +281,7 @@ def test_rolling_update(unavailable, pods, deleted):
         ),
     ],
 )
-def test_surge(pods, created, deleted):
+def test_a_rolling_update_with_surge_creates_before_it_deletes(pods, created, deleted):
     plan = plan_rolling_update(view(daemon_set(surge=1, unavailable=0), NODES, pods))
     assert (plan.create, names(plan.delete)) == (created, deleted)
 
@@ -294,11 +294,11 @@ def test_surge(pods, created, deleted):
         pytest.param("10%", 0, (1, 0), id="surge"),
     ],
 )
-def test_budget(surge, unavailable, wanted):
+def test_the_update_budget_is_computed(surge, unavailable, wanted):
     assert resolve_update_limits(daemon_set(surge, unavailable), 10) == wanted
 
 
-def test_status():
+def test_the_status_counts_the_pods():
     nodes = [*NODES, node("other", GPU)]
     pods = [
         pod("a", "n0"),
@@ -336,7 +336,7 @@ def test_a_revision_brings_its_template_back():
     assert bump_revision_number(revision, 9).revision == 9
 
 
-def test_old_revisions_beyond_the_limit_go_but_not_those_of_pods():
+def test_old_revisions_beyond_the_limit_are_deleted_unless_pods_use_them():
     old = [
         ControllerRevision(metadata=meta(f"r{number}", labels={HASH_LABEL: f"h{number}"}), revision=number)
         for number in (3, 1, 2)

@@ -74,7 +74,7 @@ async def test_one_pod_on_each_node(running):
     await running.said("SuccessfulCreate", f"Created pod: {pods[0].metadata.name}")
 
 
-async def test_nodes_come_and_go(running):
+async def test_pods_follow_added_and_removed_nodes(running):
     await running.client.create(daemon_set())
     await running.pods_become(3)
     await running.node("node-3")
@@ -128,7 +128,7 @@ async def test_rolling_update_takes_one_at_a_time(running):
     assert sorted(each.revision for each in revisions.items) == [1, 2]
 
 
-async def test_going_back_renumbers_the_revision(running):
+async def test_a_rollback_renumbers_the_revision(running):
     await running.client.create(daemon_set())
     await running.pods_become(3)
     for image in ("agent:2", "agent:1"):

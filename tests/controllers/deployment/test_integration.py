@@ -104,7 +104,7 @@ async def test_first_rollout(running):
     }
 
 
-async def test_rolling_update_keeps_what_is_promised(running):
+async def test_a_rolling_update_respects_max_surge_and_max_unavailable(running):
     await running.client.create(deployment(replicas=4, surge=1, unavailable=1))
     await running.pods_become(4)
     await completes(running, "web:1", 4)
@@ -131,7 +131,7 @@ async def test_rolling_update_keeps_what_is_promised(running):
     assert (await current(running)).metadata.annotations[REVISION] == "2"
 
 
-async def test_going_back_reuses_the_set_and_counts_on(running):
+async def test_a_rollback_reuses_the_replica_set_with_a_new_revision(running):
     await running.client.create(deployment(replicas=1))
     await running.pods_become(1)
     await completes(running, "web:1", 1)
@@ -222,7 +222,7 @@ async def test_recreate_waits_for_the_last_old_pod(running):
     await completes(running, "web:2", 2)
 
 
-async def test_what_does_not_progress_is_told_after_the_deadline(running, clock):
+async def test_a_stalled_rollout_is_reported_after_the_progress_deadline(running, clock):
     await running.client.create(deployment(replicas=1, progress_deadline_seconds=1))
     await running.pods_become(1)
     clock.ahead = 5

@@ -56,7 +56,7 @@ def outcome(before, sets, new):
     return status, {each.type: (each.status, each.reason, each.message) for each in status.conditions}
 
 
-def test_complete():
+def test_a_finished_rollout_is_reported_as_complete():
     new = replica_set()
     status, conditions = outcome(deployment(conditions=(progressing("ReplicaSetUpdated"),)), [new], new)
     assert conditions == {
@@ -94,7 +94,7 @@ def test_without_a_new_set_the_deployment_is_named():
     assert conditions["Progressing"][2] == 'Deployment "web" has timed out progressing.'
 
 
-def test_a_complete_rollout_stays_so_when_pods_fall_ill():
+def test_a_complete_rollout_stays_complete_when_pods_become_unready():
     new = replica_set(available=1)
     before = deployment(
         conditions=(progressing("NewReplicaSetAvailable", at=NOW - 5000),), available_replicas=3
@@ -110,7 +110,7 @@ def test_without_a_deadline_there_is_no_such_condition(deadline):
     assert list(outcome(before, [new], new)[1]) == ["Available"]
 
 
-def test_a_failure_of_the_new_set_is_passed_on_until_it_is_over():
+def test_a_failure_of_the_new_replica_set_is_reported_until_it_ends():
     refused = ReplicaSetCondition(
         type="ReplicaFailure", status="True", reason="FailedCreate", message="quota"
     )
@@ -144,6 +144,6 @@ def test_paused_conditions(paused, before, wanted):
         pytest.param("ProgressDeadlineExceeded", NOW - 700, None, id="told-already"),
     ],
 )
-def test_when_to_look_again(reason, at, wanted):
+def test_the_requeue_delay_follows_the_progress_deadline(reason, at, wanted):
     before = deployment(conditions=(progressing(reason, at=at),))
     assert seconds_until_deadline(before, before.status, NOW) == wanted

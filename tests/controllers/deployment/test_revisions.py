@@ -71,7 +71,7 @@ def test_the_oldest_of_equal_sets_is_the_newest_revision():
     assert find_new_replica_set(deployment("web:9"), sets) is None
 
 
-def test_annotations_follow_the_deployment_but_for_its_own():
+def test_annotations_are_copied_from_the_deployment_except_its_own():
     before = deployment(team="a", **{"kubectl.kubernetes.io/last-applied-configuration": "{}", REVISION: "7"})
     made = build_replica_set(before, 3, 1)
     assert made.metadata.annotations == {
@@ -82,7 +82,7 @@ def test_annotations_follow_the_deployment_but_for_its_own():
     }
 
 
-def test_a_set_that_comes_back_keeps_its_revisions_in_its_history():
+def test_a_reused_replica_set_keeps_its_revision_history():
     made = with_updated_revision_annotations(deployment(), old("web:1", 1), 3)
     assert made.metadata.annotations[REVISION_HISTORY] == "1"
     again = with_updated_revision_annotations(deployment(), made, 5)

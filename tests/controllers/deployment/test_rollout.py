@@ -73,7 +73,7 @@ def replica_set(name, replicas, available=None, *, age=0, desired=None, most=Non
         pytest.param(3, None, None, (1, 0), id="defaults"),
     ],
 )
-def test_fenceposts(replicas, surge, unavailable, wanted):
+def test_max_surge_and_max_unavailable_are_resolved(replicas, surge, unavailable, wanted):
     assert resolve_surge_and_unavailable(deployment(replicas, surge, unavailable)) == wanted
 
 
@@ -128,7 +128,7 @@ SIZED = {"desired": 10, "most": 13}
         ),
     ],
 )
-def test_scale(replicas, new, old, wanted):
+def test_replica_sets_are_scaled_with_their_deployment(replicas, new, old, wanted):
     assert {each.name: each.replicas for each in plan_scaling(deployment(replicas), new, old)} == wanted
 
 
@@ -136,7 +136,7 @@ def test_scale(replicas, new, old, wanted):
     st.integers(0, 60),
     st.lists(st.tuples(st.integers(1, 40), st.integers(0, 40)), min_size=2, max_size=6),
 )
-def test_scaling_in_proportion_gives_out_what_there_is(replicas, sizes):
+def test_proportional_scaling_distributes_all_replicas(replicas, sizes):
     before = sum(size for size, _ in sizes)
     sets = [
         replica_set(f"s{i}", size, min(size, ready), age=i, desired=before, most=before)
@@ -163,7 +163,7 @@ def test_scaling_in_proportion_gives_out_what_there_is(replicas, sizes):
         pytest.param({"n": 1, "o": 2}, id="two"),
     ],
 )
-def test_a_scaling_event_is_over_when_it_is_dealt_with(kind, sets):
+def test_a_scaling_event_ends_once_it_is_handled(kind, sets):
     """Otherwise the rollout would never go on."""
     wanted = deployment(3, kind=kind)
     found = {name: replica_set(name, size, desired=4, most=5) for name, size in sets.items()}
@@ -196,7 +196,7 @@ def test_is_scaling_event(sets, answer):
         pytest.param(replica_set("n", 10), [replica_set("o", 3)], [], id="right"),
     ],
 )
-def test_grow_new(new, old, wanted):
+def test_the_new_replica_set_scales_up_within_max_surge(new, old, wanted):
     assert plan_new_replica_set_scaling(deployment(10), new, old) == wanted
 
 
@@ -230,7 +230,7 @@ def test_grow_new(new, old, wanted):
         ),
     ],
 )
-def test_shrink_old(new, old, wanted):
+def test_old_replica_sets_scale_down_within_max_unavailable(new, old, wanted):
     assert plan_old_replica_set_scale_down(deployment(10), new, old) == wanted
 
 
@@ -250,7 +250,7 @@ def with_available(each, count):
 
 
 @given(st.data())
-def test_a_rolling_update_keeps_its_promises_and_ends(data):
+def test_a_rolling_update_respects_its_limits_and_finishes(data):
     replicas = data.draw(st.integers(1, 20))
     surge = data.draw(st.integers(0, 5))
     unavailable = data.draw(st.integers(0 if surge else 1, 5))
@@ -275,7 +275,7 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
     assert (sets["n"].spec.replicas, sets["o"].spec.replicas) == (replicas, 0)
 
 
-def test_recreate_stops_all_that_run():
+def test_recreate_scales_down_all_active_replica_sets():
     assert plan_scaling_old_sets_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [
         ReplicaSetScaleAction("a", 0)
     ]

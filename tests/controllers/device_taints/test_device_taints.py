@@ -151,7 +151,7 @@ async def test_a_rule_taints_devices_and_tells_its_progress(cluster):
     await cluster.client.delete(DeviceTaintRule, "rule")
 
 
-async def test_a_pod_that_may_stay_for_a_while_hears_that_the_taint_is_gone(cluster):
+async def test_a_pod_with_a_limited_toleration_stays_when_the_taint_is_removed(cluster):
     await cluster.node("n")
     await cluster.client.create(gpus())
     await a_user(

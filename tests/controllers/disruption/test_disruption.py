@@ -61,7 +61,7 @@ COUNTS = {
 
 
 @pytest.mark.parametrize(("spec", "ready", "ill", "allowed"), COUNTS.values(), ids=COUNTS)
-def test_a_budget_allows(spec, ready, ill, allowed):
+def test_a_budget_computes_the_allowed_disruptions(spec, ready, ill, allowed):
     found = calculate_status(budget(**spec), pods(ready, ill), ready + ill, {}, NOW)
     assert found.disruptions_allowed == allowed
     (condition,) = found.conditions
@@ -125,7 +125,7 @@ async def test_evictions_respect_budgets():
         assert (held.status.expected_pods, held.status.desired_healthy) == (2, 1)
 
 
-async def test_a_budget_of_many_pods_rests_between_two_counts():
+async def test_a_budget_of_many_pods_pauses_between_two_syncs():
     """Thousands of pods that start would each have it count all of them."""
     clock, written = FakeClock(), []
     budgets, listed = Indexer(), Indexer()
@@ -172,7 +172,7 @@ class Unsteady:
         return await self._inner.watch(request, sink)
 
 
-async def test_a_status_that_says_the_same_failure_is_not_the_last(cluster):
+async def test_a_budget_is_retried_after_a_repeated_identical_failure(cluster):
     """The failure is written once, so after the next one no change of the budget calls the controller again."""
     make = partial(
         ControllerManager, Unsteady(cluster.client.transport), INITIALIZERS, controllers=("disruption",)

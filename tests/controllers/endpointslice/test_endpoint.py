@@ -38,7 +38,7 @@ NODE = Node(metadata=ObjectMeta(name="node", labels={"topology.kubernetes.io/zon
         pytest.param(terminating(pod("a", ready=False)), True, (True, False, True), id="published whatever"),
     ],
 )
-def test_conditions(made_of, publish, conditions):
+def test_endpoint_conditions_follow_the_pod(made_of, publish, conditions):
     endpoint = pod_to_endpoint(made_of, NODE, service(publish_not_ready_addresses=publish), ("10.244.0.1",))
     ready, serving, ends = conditions
     assert endpoint.conditions == EndpointConditions(ready=ready, serving=serving, terminating=ends)
@@ -73,13 +73,13 @@ def test_hostname_below_the_services_own_subdomain(spec, hostname):
         ),
     ],
 )
-def test_hints(distribution, hints):
+def test_endpoints_get_topology_hints(distribution, hints):
     web = service(traffic_distribution=distribution)
     assert pod_to_endpoint(pod("a"), NODE, web, ("10.244.0.1",)).hints == hints
     assert pod_to_endpoint(pod("a", ready=False), NODE, web, ("10.244.0.1",)).hints is None
 
 
-def test_named_ports_are_each_pods_own():
+def test_named_ports_are_resolved_per_pod():
     assert build_endpoint_ports(service(), pod("a", port=9090)) == (
         EndpointPort(name="http", port=9090, protocol="TCP"),
     )
@@ -90,7 +90,7 @@ def test_named_ports_are_each_pods_own():
     )
 
 
-def test_families():
+def test_endpoints_are_split_by_ip_family():
     dual = pod("a", ip="10.244.0.1,fd00::1")
     assert get_pod_addresses(dual, "IPv4") == ("10.244.0.1",)
     assert get_pod_addresses(dual, "IPv6") == ("fd00::1",)
@@ -123,7 +123,7 @@ def test_which_pods_are_endpoints(candidate, included):
         pytest.param(terminating(pod("a")), True, id="deletion"),
     ],
 )
-def test_changes_of_concern(new, changed):
+def test_only_relevant_pod_changes_count(new, changed):
     assert pod_change_affects_endpoints(pod("a"), new) is changed
 
 
@@ -138,7 +138,7 @@ def caches():
     return services, pods
 
 
-def test_membership_both_ways():
+def test_services_and_pods_are_matched_in_both_directions():
     services, pods = caches()
     both = service("both", selector={"app": "web", "tier": "front"})
     for each in (service(), both, service("none", selector={}), service("other", selector={"app": "db"})):
@@ -153,7 +153,7 @@ def test_membership_both_ways():
     assert find_pods_for_service(pods, service(selector={})) == ()
 
 
-def test_changed_labels_concern_the_old_services_and_the_new():
+def test_a_label_change_affects_the_old_and_the_new_services():
     services, _ = caches()
     services.put(service())
     services.put(service("db", selector={"app": "db"}))
@@ -164,7 +164,7 @@ def test_changed_labels_concern_the_old_services_and_the_new():
     assert list(affected_service_keys(services, pod("a"), pod("a"))) == []
 
 
-def test_the_rest_grows_with_the_service():
+def test_the_sync_delay_grows_with_the_size_of_the_service():
     assert [compute_sync_delay(count) for count in (0, 100, 1000, 100_000)] == [0.05, 0.1, 0.55, 1.0]
 
 

@@ -60,7 +60,7 @@ async def test_slices_follow_pods(cluster):
     await become(["b"])
 
 
-async def test_a_slice_that_somebody_changes_is_mended(cluster):
+async def test_a_modified_slice_is_repaired(cluster):
     await start(cluster, endpointslice=EndpointSliceController)
     await cluster.node("node")
     await run_pod(cluster, "a", "10.244.0.1")

@@ -111,7 +111,7 @@ def test_a_slice_that_is_written_anyway_is_filled_first():
     assert sorted(len(slice_.endpoints) for slice_ in api.slices.values()) == [2, 4]
 
 
-def test_what_is_left_goes_into_the_fullest_slice_with_room():
+def test_remaining_endpoints_go_into_the_fullest_slice_with_room():
     api = Api(5)
     api.sync({PORTS: [endpoint(number) for number in range(10)]})
     api.sync({PORTS: [endpoint(number) for number in (0, 1, 2, 5, 6, 7, 8)]})
@@ -131,7 +131,7 @@ def test_the_placeholder_is_taken_over():
     assert (len(todo.create), len(todo.update), len(todo.delete)) == (0, 1, 0)
 
 
-def test_slices_of_an_earlier_service_of_the_name_go():
+def test_slices_of_an_earlier_service_with_the_same_name_are_deleted():
     api = Api()
     api.sync({PORTS: [endpoint(1)]})
     again = replace(WEB, metadata=replace(WEB.metadata, uid="another"))
@@ -139,7 +139,7 @@ def test_slices_of_an_earlier_service_of_the_name_go():
     assert (len(todo.create), len(todo.update), len(todo.delete)) == (1, 0, 1)
 
 
-def test_a_service_that_goes_gets_no_new_slices():
+def test_a_terminating_service_gets_no_new_slices():
     going = replace(WEB, metadata=replace(WEB.metadata, deletion_timestamp="2026-01-01T00:00:00Z"))
     assert not plan_slices(going, "IPv4", {PORTS: [endpoint(1)]}, ())
 
@@ -162,7 +162,7 @@ def test_labels_are_the_services_and_our_own():
     assert api.writes == 1
 
 
-def test_trigger_time_is_said_or_taken_back():
+def test_the_trigger_time_annotation_is_set_or_removed():
     (made,) = plan_slices(WEB, "IPv4", {}, ()).create
     said = with_trigger_time(made, "2026-01-01T00:00:00Z")
     assert said.metadata.annotations == {TRIGGER_TIME: "2026-01-01T00:00:00Z"}

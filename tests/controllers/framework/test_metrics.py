@@ -56,7 +56,7 @@ workqueue_depth{name="endpoint_slice"} 0.0
 """
 
 
-async def test_controllers_count_what_upstreams_count() -> None:
+async def test_controllers_export_upstreams_metrics() -> None:
     async with Cluster(nodes=2) as cluster:
         client = cluster.client
         for kind, content in OBJECTS.items():

@@ -52,7 +52,9 @@ DYING = pod("dying", deletion_timestamp=DELETED)
         pytest.param(deleted(OWNER), [MINE, STRAYED], [ORPHAN], ["mine"], [], [], id="owner-that-dies"),
     ],
 )
-def test_claim(owner, controlled, orphans, owned, adopted, released):
+def test_a_controller_adopts_and_releases_pods_by_selector(
+    owner, controlled, orphans, owned, adopted, released
+):
     decided = plan_ownership(owner, from_label_selector(selector()), controlled, orphans)
 
     def names(pods):
@@ -68,7 +70,7 @@ def test_claim(owner, controlled, orphans, owned, adopted, released):
         pytest.param("is_member", [], ["mine", "strayed"], id="pods-of-a-stateful-set-need-its-name"),
     ],
 )
-def test_labels_are_not_all(option, owned, released):
+def test_matching_labels_alone_do_not_decide_ownership(option, owned, released):
     options = {option: lambda _: False}
     decided = plan_ownership(OWNER, from_label_selector(selector()), [MINE, STRAYED], [ORPHAN], **options)
     found = [[each.metadata.name for each in pods] for pods in (decided.owned, decided.release)]

@@ -90,14 +90,14 @@ def make():
 
 
 @given(st.integers(0, 5000))
-def test_slow_start_adds_up_and_doubles(count):
+def test_slow_start_batches_double_and_add_up_to_the_total(count):
     sizes = list(slow_start_batch_sizes(count))
     assert sum(sizes) == count
     assert sizes[:-1] == [2**i for i in range(len(sizes) - 1)]
     assert not sizes or 0 < sizes[-1] <= 2 ** (len(sizes) - 1)
 
 
-async def test_creations(make):
+async def test_pods_are_created_in_batches(make):
     control = make()
     outcome = await control.create(OWNER, [pod_from_template(template(), OWNER)] * 3)
     assert (outcome.done, outcome.error) == (3, None)
@@ -112,14 +112,14 @@ async def test_a_failed_batch_is_the_last(make):
     assert control.environment.recorder.said[1] == ("Warning", "FailedCreate", f"Error creating: {FORBIDDEN}")
 
 
-async def test_in_a_namespace_that_is_going_nothing_is_said(make):
+async def test_a_terminating_namespace_causes_no_event(make):
     control = make(TERMINATING)
     outcome = await control.create(OWNER, [pod_from_template(template(), OWNER)])
     assert (outcome.done, outcome.error) == (0, None)
     assert control.environment.recorder.said == []
 
 
-async def test_deletions(make):
+async def test_pods_are_deleted(make):
     control = make(None, not_found("pods", "b"), FORBIDDEN)
     pods = [replace(pod_from_template(template(), OWNER), metadata=meta(name)) for name in "abc"]
     outcome = await control.delete(OWNER, pods)
@@ -137,11 +137,11 @@ async def test_deletions(make):
         pytest.param("x" * 300, "x" * 300, id="too-long-for-a-dash"),
     ],
 )
-def test_prefix(owner, prefix):
+def test_the_pod_name_prefix_comes_from_the_owner(owner, prefix):
     assert pod_name_prefix(owner) == prefix
 
 
-def test_a_pod_of_a_template():
+def test_a_pod_is_built_from_a_template():
     pod = pod_from_template(template(), OWNER)
     assert (pod.metadata.generate_name, pod.metadata.namespace) == ("web-", "default")
     assert pod.metadata.labels == {"app": "web"}

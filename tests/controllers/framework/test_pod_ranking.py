@@ -48,18 +48,18 @@ UNDATED = vary(pod("a"), status={"conditions": (PodCondition(type="Ready", statu
         pytest.param(pod("a", node="", cost=9), pod("z", cost=0), id="node-before-cost"),
     ],
 )
-def test_which_goes_first(first, other):
+def test_pods_are_ranked_for_deletion(first, other):
     for pods in ([first, other], [other, first]):
         assert pods_to_delete(pods, (), 1, NOW) == [first]
 
 
-def test_a_crowded_node_loses_first():
+def test_pods_on_a_crowded_node_are_deleted_first():
     lonely, crowded = pod("a", node="n1", ready=READY), pod("z", node="n2", ready=READY)
     related = [lonely, crowded, pod("x", node="n2", ready=READY)]
     assert pods_to_delete([lonely, crowded], related, 1, NOW) == [crowded]
 
 
-def test_all_go_when_as_many_are_asked_for():
+def test_all_pods_are_deleted_when_that_many_are_requested():
     pods = [pod("a"), pod("b")]
     assert pods_to_delete(pods, (), 5, NOW) == pods
 
@@ -77,5 +77,5 @@ def test_ages_differ_by_their_logarithm(one, other, same):
     ) is same
 
 
-def test_no_age():
+def test_a_missing_or_future_time_has_a_negative_log_age():
     assert log2_age(None, NOW) == log2_age(time_from_unix_seconds(NOW + 5), NOW) == -1

@@ -66,7 +66,7 @@ async def test_an_owner_whose_pods_are_evicted_before_they_run_pauses(cluster):
 
 
 @for_each_seed
-def test_each_place_has_a_pause_that_doubles_to_ten_seconds_and_ends_after_twenty_quiet_ones(rng):
+def test_each_slot_has_a_backoff_that_doubles_to_ten_seconds_and_resets_after_twenty(rng):
     clock, history = FakeClock(), {}
     replacements = ReplacementBackoff(clock.monotonic)
     for place in rng.choices([("web", "a"), ("web", "b"), ("db", "a")], k=150):

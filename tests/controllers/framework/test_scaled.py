@@ -20,6 +20,6 @@ def test_scaled_value(value, whole, up, down):
 
 
 @pytest.mark.parametrize(("value", "message"), [("5", "not a percentage"), ("abc%", 'invalid value "abc%"')])
-def test_a_text_that_is_no_percentage(value, message):
+def test_a_string_that_is_no_percentage_is_rejected(value, message):
     with pytest.raises(ValueError, match=message):
         resolve_int_or_percent(value, 10, round_up=True)

@@ -10,13 +10,13 @@ from kube.controllers.framework.template_hash import encode_to_name_safe_chars, 
 
 
 @given(st.text("abcdefgh0123456789", max_size=20), st.none() | st.integers(0, 1000))
-def test_it_is_a_label_and_the_same_for_equal_templates(image, collisions):
+def test_the_hash_is_a_valid_label_and_equal_for_equal_templates(image, collisions):
     value = template_hash(template(image), collisions)
     assert re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{1,10}", value)
     assert value == template_hash(template(image), collisions)
 
 
-def test_collisions_and_templates_tell_apart():
+def test_the_collision_count_and_the_template_change_the_hash():
     values = {template_hash(template(image), count) for image in ("a", "b") for count in (None, 0, 1)}
     assert len(values) == 6
 

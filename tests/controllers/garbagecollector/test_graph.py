@@ -42,7 +42,7 @@ def see(graph, *args, kind="ConfigMap", **more):
     return graph.observe_object("v1", kind, meta(*args, **more))
 
 
-def test_an_owner_that_was_not_seen_yet_is_looked_for(graph):
+def test_an_unobserved_owner_is_looked_up(graph):
     assert see(graph, "child", reference("owner")) == ["uid-owner"]
     assert graph.nodes["uid-owner"].virtual
     assert see(graph, "owner") == []
@@ -64,7 +64,7 @@ def test_each_of_many_owners_is_found_by_its_uid(graph):
     assert not child.depends_on(ObjectIdentity("v1", "ConfigMap", "default", "other", "uid-owner-7"))
 
 
-def test_dependents_of_what_is_gone_are_looked_at(graph):
+def test_dependents_of_a_deleted_owner_are_queued(graph):
     see(graph, "owner")
     assert see(graph, "child", reference("owner")) == []
     assert graph.observe_deletion("uid-owner") == ["uid-child"]
@@ -72,7 +72,7 @@ def test_dependents_of_what_is_gone_are_looked_at(graph):
     assert graph.observe_deletion("uid-owner") == []
 
 
-def test_a_foreground_deletion_concerns_the_dependents_and_itself(graph):
+def test_a_foreground_deletion_queues_the_dependents_and_the_owner(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", block=True))
     deleting = {"finalizers": ("foregroundDeletion",), "deleting": True}
@@ -81,13 +81,13 @@ def test_a_foreground_deletion_concerns_the_dependents_and_itself(graph):
     assert graph.observe_deletion("uid-child") == ["uid-owner"]
 
 
-def test_an_orphaning_deletion_concerns_itself(graph):
+def test_an_orphaning_deletion_queues_only_the_owner(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner"))
     assert see(graph, "owner", finalizers=("orphan",), deleting=True) == ["uid-owner"]
 
 
-def test_an_owner_that_is_no_longer_blocked_is_looked_at(graph):
+def test_an_owner_that_is_no_longer_blocked_is_queued(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", block=True))
     assert graph.nodes["uid-child"].blocks_deletion_of(graph.nodes["uid-owner"])
@@ -120,7 +120,7 @@ def test_a_cluster_scoped_owner_may_have_dependents_anywhere(graph):
     assert graph.pop_invalid_references() == []
 
 
-def test_a_denied_owner_leaves_and_its_dependents_are_looked_at(graph):
+def test_an_absent_owner_is_removed_and_its_dependents_are_queued(graph):
     see(graph, "child", reference("owner"))
     identity = graph.nodes["uid-owner"].identity
     assert graph.mark_object_absent(identity) == ["uid-child"]
@@ -138,7 +138,7 @@ def test_dependents_that_disagree_about_an_owner(graph):
     assert graph.nodes["uid-owner"].virtual
 
 
-def test_what_was_seen_is_not_denied_by_a_wrong_claim(graph):
+def test_an_observed_owner_is_not_removed_because_of_a_wrong_reference(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", kind="Secret"))
     claimed = ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
@@ -151,7 +151,7 @@ changes = st.lists(st.tuples(names, st.none() | st.lists(names, unique=True, max
 
 
 @given(changes)
-def test_the_graph_is_what_the_objects_say(history):
+def test_the_graph_matches_the_owner_references(history):
     graph = OwnershipGraph(lambda *_: True)
     objects, ended = {}, set()
     for name, owners in history:

@@ -49,7 +49,7 @@ async def becomes(cluster, expected, in_namespace="default"):
     ("policy", "expected"),
     [("Background", {}), ("Foreground", {}), ("Orphan", {"child": set(), "grandchild": {"child"}})],
 )
-async def test_the_policies(cluster, policy, expected):
+async def test_each_propagation_policy_is_honored(cluster, policy, expected):
     await start(cluster, gc=GarbageCollector)
     owner = await make(cluster, "owner")
     child = await make(cluster, "child", owner, block=True)
@@ -58,7 +58,7 @@ async def test_the_policies(cluster, policy, expected):
     await becomes(cluster, expected)
 
 
-async def test_an_owner_waits_for_what_blocks_it(cluster):
+async def test_an_owner_waits_for_its_blocking_dependents(cluster):
     await start(cluster, gc=GarbageCollector)
     owner = await make(cluster, "owner")
     child = await make(cluster, "child", owner, block=True)
@@ -76,7 +76,7 @@ async def test_an_owner_waits_for_what_blocks_it(cluster):
     await becomes(cluster, {})
 
 
-async def test_one_owner_is_enough(cluster):
+async def test_one_remaining_owner_keeps_a_dependent(cluster):
     await start(cluster, gc=GarbageCollector)
     a, b = await make(cluster, "a"), await make(cluster, "b")
     await make(cluster, "child", a, b)
@@ -86,7 +86,7 @@ async def test_one_owner_is_enough(cluster):
     await becomes(cluster, {})
 
 
-async def test_a_child_that_was_made_after_its_owners_end_goes(cluster):
+async def test_a_dependent_created_after_its_owners_deletion_is_deleted(cluster):
     owner = await make(cluster, "owner")
     await cluster.client.delete(ConfigMap, "owner", namespace="default")
     await start(cluster, gc=GarbageCollector)
@@ -94,7 +94,7 @@ async def test_a_child_that_was_made_after_its_owners_end_goes(cluster):
     await becomes(cluster, {})
 
 
-async def test_many_owners_are_linked_in_several_turns(cluster, monkeypatch):
+async def test_many_owners_are_linked_over_several_loop_iterations(cluster, monkeypatch):
     monkeypatch.setattr(graph, "LINK_BATCH_SIZE", 2)
     await start(cluster, gc=GarbageCollector)
     owners = [await make(cluster, f"owner-{number}") for number in range(7)]
@@ -106,7 +106,7 @@ async def test_many_owners_are_linked_in_several_turns(cluster, monkeypatch):
     await becomes(cluster, {})
 
 
-async def test_an_owner_in_another_namespace_is_none(cluster):
+async def test_an_owner_in_another_namespace_counts_as_absent(cluster):
     await start(cluster, gc=GarbageCollector)
     await namespace(cluster, "other")
     owner = await make(cluster, "owner", in_namespace="other")

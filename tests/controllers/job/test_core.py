@@ -109,7 +109,7 @@ DELETED = time_from_unix_seconds(NOW - 5)
         ),
     ],
 )
-def test_counts(one, pods, counts):
+def test_pods_are_counted_by_state(one, pods, counts):
     seen = see(one, *pods)
     assert (len(seen.active), seen.succeeded, seen.failed, seen.terminating) == counts
 
@@ -145,7 +145,7 @@ LIMIT_PER_INDEX = {"completion_mode": "Indexed", "backoff_limit_per_index": 1, "
         ),
     ],
 )
-def test_verdict(one, pods, reason):
+def test_success_or_failure_of_a_job_is_determined(one, pods, reason):
     verdict = see(one, *pods).verdict
     assert (None if verdict is None else verdict.reason) == reason
     assert verdict is None or verdict.type == "FailureTarget"
@@ -160,7 +160,7 @@ def test_verdict(one, pods, reason):
         pytest.param(job(completions=None), [pod("a"), pod("b", "Succeeded")], 1, id="queue-that-ends"),
     ],
 )
-def test_wanted_active(one, pods, wanted):
+def test_the_wanted_number_of_active_pods_is_computed(one, pods, wanted):
     assert desired_active_pod_count(see(one, *pods)) == wanted
 
 
@@ -187,14 +187,14 @@ def test_wanted_active(one, pods, wanted):
         pytest.param(job(completion_mode="Indexed"), [pod("a", index=7)], 0, ["a"], id="index-too-high"),
     ],
 )
-def test_decide(one, pods, created, deleted):
+def test_the_pods_to_create_and_delete_are_decided(one, pods, created, deleted):
     decision = decide_pod_actions(see(one, *pods), NOW)
     assert len(decision.create) == created
     assert sorted(each.metadata.name for each in decision.delete) == deleted
     assert all(each.metadata.finalizers == (FINALIZER,) for each in decision.create)
 
 
-def test_the_lowest_free_indexes_are_made():
+def test_the_lowest_free_indexes_are_created():
     one = job(
         completion_mode="Indexed", completions=5, parallelism=3, status=JobStatus(completed_indexes="1")
     )
@@ -332,7 +332,7 @@ def tracked(one, *pods, verdict=None, **more):
     return plan_finished_pod_accounting(seen, seen.job.status, verdict)
 
 
-def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
+def test_finished_pods_are_recorded_before_finalizer_removal_and_counted_after():
     result = tracked(job(), pod("a", "Succeeded"), pod("b", "Failed"), pod("c"))
     noted = result.status.uncounted_terminated_pods
     assert (noted.succeeded, noted.failed) == (("a",), ("b",))
@@ -343,27 +343,27 @@ def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
     assert after.uncounted_terminated_pods == UncountedTerminatedPods()
 
 
-def test_what_kept_its_finalizer_is_not_counted():
+def test_a_pod_that_kept_its_finalizer_is_not_counted():
     result = tracked(job(), pod("a", "Succeeded"), pod("b", "Failed"))
     after = move_uncounted_pods_to_counters(result.status, result.finalizers - {"a"})
     assert (after.succeeded, after.failed) == (1, 0)
     assert after.uncounted_terminated_pods.failed == ("b",)
 
 
-def test_one_that_is_noted_is_not_noted_twice():
+def test_an_uncounted_pod_is_not_recorded_twice():
     noted = JobStatus(uncounted_terminated_pods=UncountedTerminatedPods(succeeded=("a",)))
     result = tracked(job(status=noted), pod("a", "Succeeded"))
     assert result.status.uncounted_terminated_pods.succeeded == ("a",)
 
 
-def test_a_failed_job_counts_what_it_stopped():
+def test_a_failed_job_counts_the_pods_that_it_stopped():
     verdict = new_job_condition("FailureTarget", "BackoffLimitExceeded", "", NOW)
     result = tracked(job(), pod("a"), verdict=verdict)
     assert result.status.uncounted_terminated_pods.failed == ("a",)
     assert [each.type for each in result.status.conditions] == ["FailureTarget"]
 
 
-def test_a_successful_job_does_not():
+def test_a_successful_job_does_not_count_the_pods_that_it_stopped():
     verdict = new_job_condition("SuccessCriteriaMet", "SuccessPolicy", "", NOW)
     result = tracked(job(), pod("a"), verdict=verdict)
     assert result.status.uncounted_terminated_pods.failed == ()
@@ -413,7 +413,7 @@ def test_no_status_grows_without_bound():
         ),
     ],
 )
-def test_finished(status, conditions):
+def test_a_finished_job_is_recognized(status, conditions):
     verdict = new_job_condition("SuccessCriteriaMet", "CompletionsReached", "done", NOW)
     result = build_final_status(job(status=status), verdict, NOW)
     assert (None if result is None else [each.type for each in result.conditions]) == conditions

@@ -14,7 +14,7 @@ def of(values):
 
 
 @given(SOME, SOME)
-def test_it_is_a_set(a, b):
+def test_indexes_behave_like_a_set(a, b):
     assert of(a).union(of(b)) == of(a | b)
     assert of(a).count_common(of(b)) == len(a & b)
     assert len(of(a)) == len(a)
@@ -22,13 +22,13 @@ def test_it_is_a_set(a, b):
 
 
 @given(SOME, st.integers(1, 70))
-def test_text_and_back(values, completions):
+def test_indexes_round_trip_through_their_string(values, completions):
     held = {each for each in values if each < completions}
     assert IndexSet.parse(str(of(values)), completions) == of(held)
 
 
 @given(SOME, st.integers(0, 20), st.integers(0, 70))
-def test_free_are_the_first_that_are_not_in_it(values, count, completions):
+def test_free_indexes_are_the_lowest_missing_ones(values, count, completions):
     expected = [each for each in range(completions) if each not in values][:count]
     assert of(values).lowest_missing_indexes(count, completions) == expected
 
@@ -42,16 +42,16 @@ def test_free_are_the_first_that_are_not_in_it(values, count, completions):
         pytest.param([1, 3, 4, 5, 7], "1,3-5,7", id="mixed"),
     ],
 )
-def test_text(values, text):
+def test_indexes_are_formatted_as_intervals(values, text):
     assert str(of(values)) == text
 
 
 @pytest.mark.parametrize("text", ["x", "1-x", "-3", ",,"])
-def test_what_cannot_be_read_is_left_out(text):
+def test_unparsable_intervals_are_skipped(text):
     assert IndexSet.parse(f"{text},9", 10) == of([9])
 
 
-def test_the_template_of_an_index_says_so_everywhere():
+def test_the_template_of_an_index_has_it_everywhere():
     job = Job(metadata=meta("work"), spec=JobSpec(template=template()))
     made = build_indexed_template(job, 7)
     assert made.metadata.annotations["batch.kubernetes.io/job-completion-index"] == "7"
@@ -69,5 +69,5 @@ def test_the_template_of_an_index_says_so_everywhere():
     ("name", "prefix"),
     [pytest.param("work", "work-12-", id="usual"), pytest.param("w" * 63, "w" * 54 + "-12-", id="cut")],
 )
-def test_prefix(name, prefix):
+def test_the_pod_name_prefix_includes_the_index(name, prefix):
     assert pod_prefix_with_index(name, 12) == prefix

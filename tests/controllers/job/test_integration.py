@@ -117,7 +117,7 @@ async def test_runs_to_completion(running):
         assert f"job_controller_{line}\n" in metrics
 
 
-async def test_a_work_queue_is_over_when_one_has_succeeded_and_all_have_ended(running):
+async def test_a_work_queue_job_completes_when_one_pod_has_succeeded_and_all_have_ended(running):
     await running.client.create(job(parallelism=3))
     first, *others = await live(running, 3)
     await end(running, first)
@@ -144,7 +144,7 @@ async def test_failed_pods_are_replaced_after_a_backoff_until_the_limit(running,
     await running.said("BackoffLimitExceeded", "Job has reached the specified backoff limit")
 
 
-async def test_indexed(running):
+async def test_an_indexed_job_completes(running):
     await running.client.create(job(completions=4, parallelism=4, completion_mode="Indexed"))
     pods = await live(running, 4)
     by_index = {pod.metadata.labels["batch.kubernetes.io/job-completion-index"]: pod for pod in pods}
@@ -260,7 +260,7 @@ async def test_failure_policy(running):
     await live(running, 0)
 
 
-async def test_deadline(running, clock):
+async def test_a_job_fails_at_its_active_deadline(running, clock):
     await running.client.create(job(active_deadline_seconds=1))
     await live(running, 1)
     await ends(running, ("FailureTarget", "DeadlineExceeded"), ("Failed", "DeadlineExceeded"))
@@ -324,7 +324,7 @@ async def test_a_pod_whose_deletion_failed_counts_when_it_is_wanted_again(runnin
     assert len(await running.pods()) == 1
 
 
-async def test_pods_of_a_job_that_is_going_lose_their_finalizer_for_good(running):
+async def test_pods_of_a_terminating_job_lose_their_finalizer_permanently(running):
     await running.client.create(job())
     await live(running, 1)
     await running.client.patch(

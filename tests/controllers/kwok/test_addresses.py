@@ -27,7 +27,7 @@ def test_a_new_pool_leaves_out_the_addresses_of_earlier_pods(cidr, held, next_on
     assert addresses.get_pod_ip("n", False, "", "later", "default") == next_one
 
 
-def test_the_address_of_an_earlier_pod_comes_back():
+def test_the_address_of_an_earlier_pod_is_released():
     nodes, pods = Indexer[Node](), Indexer[Pod]()
     nodes.put(Node(metadata=ObjectMeta(name="n"), spec=NodeSpec(pod_cidr="10.1.0.0/30")))
     metadata = ObjectMeta(name="earlier", namespace="default")

@@ -41,7 +41,7 @@ POD = {
         ("a:{{ YAML .spec.containers 1 }}", 'a:\n  [{"name": "x"}, {"name": "y"}]'),
     ],
 )  # fmt: skip
-def test_rendering(template, text):
+def test_templates_are_rendered(template, text):
     assert render(template, POD, {}) == text
 
 
@@ -64,6 +64,6 @@ def test_rendering(template, text):
         ('{{ define "x" }}{{ end }}', "define is not supported"),
     ],
 )
-def test_mistakes(template, message):
+def test_invalid_templates_are_rejected(template, message):
     with pytest.raises(TemplateError, match=message):
         render(template, POD, {})

@@ -72,12 +72,12 @@ def expression(key: str, operator: str, *values: str) -> str:
         (True, f"selector: {{matchExpressions: [{{cel: {{expression: '{CPU} > Quantity(\"1\") * 1'}}}}]}}"),
     ],
 )
-def test_selectors(fits, selector):
+def test_selectors_choose_the_stage(fits, selector):
     lifecycle = StageLifecycle([stage(selector)], CONDITIONS)
     assert (lifecycle.select_stage(subject(lifecycle), SeededRandom(1)) is not None) is fits
 
 
-def test_weights():
+def test_weights_choose_among_stages():
     texts = (
         "weight: 1",
         "weight: 0",
@@ -110,7 +110,7 @@ def test_weights():
         ),
     ],
 )
-def test_delays(text, shortest, longest):
+def test_stages_are_delayed(text, shortest, longest):
     lifecycle = StageLifecycle(
         [stage(f"selector: {{}}\ndelay:\n  {text or 'durationMilliseconds: 0'}")], CONDITIONS
     )

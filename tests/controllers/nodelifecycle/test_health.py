@@ -67,7 +67,7 @@ def lease(second):
         pytest.param(condition(), None, False, id="the lease went"),
     ],
 )
-def test_what_is_a_heartbeat(then, lease_then, heard):
+def test_status_and_lease_updates_count_as_heartbeats(then, lease_then, heard):
     health = update_health(UNKNOWN, condition(), lease(5), 100.0)
     assert health.probe == 100.0
     after = update_health(health, then, lease_then, 130.0)
@@ -83,7 +83,7 @@ def test_what_is_a_heartbeat(then, lease_then, heard):
         (None, 60.1, True),
     ],
 )
-def test_a_node_that_never_spoke_is_given_longer(ready, passed, overdue):
+def test_a_node_that_never_reported_gets_a_longer_grace_period(ready, passed, overdue):
     health = update_health(NodeHealth(None, "", 100.0), ready, None, 100.0)
     assert is_heartbeat_overdue(health, 100.0 + passed, grace=50.0, startup_grace=60.0) is overdue
 
@@ -205,7 +205,7 @@ def test_rates_by_state():
     ]
 
 
-def test_a_zones_nodes_are_given_up_one_by_one():
+def test_a_zones_nodes_are_tainted_one_by_one():
     zone = ZoneHealthTracker(EvictionRates(normal=0.5), 0.0)
     assert [zone.enqueue_node(name) for name in ("a", "b", "a")] == [True, True, False]
     assert [
@@ -237,7 +237,7 @@ def test_a_limiter_never_gives_more_than_its_rate(steps, rate):
     assert taken <= 1 + now * rate + 1e-6
 
 
-def test_when_everything_looks_dead_nothing_is():
+def test_no_node_is_tainted_when_all_look_dead():
     zones = {"a": ZoneHealthTracker(EvictionRates(), 0.0), "b": ZoneHealthTracker(EvictionRates(), 0.0)}
     fine, dead = [True, True], [False, False]
     assert not update_zone_states_and_rates(zones, {"a": fine, "b": dead}, EvictionRates(), 0.0).entered_full

@@ -90,7 +90,7 @@ async def test_a_node_that_comes_back_is_untainted(cluster):
 
 
 @virtual
-async def test_when_all_nodes_look_dead_none_is_emptied(cluster):
+async def test_no_pods_are_evicted_when_all_nodes_look_dead(cluster):
     await cluster.node("one")
     await cluster.node("two")
     await start(cluster, nodelifecycle=LIFECYCLE)
@@ -148,11 +148,11 @@ def tolerate(seconds=None, key="k"):
         pytest.param([TAINT], [tolerate(), tolerate(5)], None, id="the first that matches"),
     ],
 )
-def test_toleration_times(held_taints, tolerations, time):
+def test_the_shortest_toleration_time_applies(held_taints, tolerations, time):
     assert min_toleration_seconds(held_taints, tolerations) == time
 
 
-async def test_tolerations_run_out_or_are_spared(cluster):
+async def test_a_pod_is_evicted_when_its_toleration_expires_unless_the_taint_is_removed(cluster):
     await cluster.node("n")
     await start(cluster, taint_eviction=TaintEvictionController)
     await pod_on(cluster, "n", "brief", tolerations=(tolerate(1),))
@@ -238,7 +238,7 @@ def ended(name, age, *, phase="Succeeded", reason=""):
 @pytest.mark.parametrize(
     ("threshold", "expected"), [(0, []), (1, ["evicted", "old", "newer"]), (3, ["evicted"]), (4, [])]
 )
-def test_ended_pods_beyond_the_threshold(threshold, expected):
+def test_terminated_pods_beyond_the_threshold_are_collected(threshold, expected):
     pods = [
         ended("newest", 1),
         ended("old", 9),

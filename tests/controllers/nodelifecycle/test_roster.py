@@ -18,7 +18,7 @@ def lease(name, renewed):
     return Lease(metadata=ObjectMeta(name=name), spec=LeaseSpec(renew_time=renewed))
 
 
-def test_only_nodes_that_changed_are_looked_at():
+def test_only_changed_nodes_are_checked():
     roster, (a, b, c) = NodeTracker(), map(node, "abc")
     assert list(roster.iter_changed_nodes((a, b))) == [a, b]
     assert list(roster.iter_changed_nodes((a, b))) == []

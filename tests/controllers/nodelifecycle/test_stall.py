@@ -33,7 +33,7 @@ async def clock():
 
 
 @pytest.mark.long
-async def test_a_minutes_block_taints_nobody(cluster, clock):
+async def test_a_one_minute_stall_taints_no_node(cluster, clock):
     await namespace(cluster, "kube-node-lease")
     for name in ("a", "b"):
         await cluster.node(name)

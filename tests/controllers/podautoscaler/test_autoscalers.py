@@ -102,7 +102,7 @@ async def test_bounds_need_no_metrics(cluster, before, after, message):
     await cluster.said("SuccessfulRescale", message)
 
 
-async def test_more_pods_come_when_they_work_hard(cluster):
+async def test_high_usage_scales_up(cluster):
     metered = await start(cluster, "800m")
     await deployment(cluster, 2)
     for pod in await cluster.pods_become(2):
@@ -142,7 +142,7 @@ async def test_without_metrics_nothing_changes(cluster):
     await cluster.said("FailedComputeMetricsReplicas", text)
 
 
-async def test_a_look_without_news_writes_nothing(cluster, monkeypatch):
+async def test_a_sync_without_changes_writes_nothing(cluster, monkeypatch):
     monkeypatch.setattr(controller, "PERIOD", 0.001)
     metered = await start(cluster)
     await deployment(cluster, 2)

@@ -149,7 +149,7 @@ ANSWERS = {
 
 
 @pytest.mark.parametrize(("metric", "answers", "expected", "query"), ANSWERS.values(), ids=ANSWERS)
-async def test_a_metric_asks_for_pods(metric, answers, expected, query):
+async def test_a_custom_metric_sets_the_replica_count(metric, answers, expected, query):
     found, asked = await answer(metric, answers)
     status = getattr(found.status, metric.type.lower())
     current = {name: value for name, value in status.current.__rich_repr__() if value is not None}

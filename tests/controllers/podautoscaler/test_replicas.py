@@ -65,11 +65,11 @@ PROPOSALS = {
 
 
 @pytest.mark.parametrize(("found", "usage", "target", "expected"), PROPOSALS.values(), ids=PROPOSALS)
-def test_pods_are_proposed(found, usage, target, expected):
+def test_a_replica_count_is_proposed(found, usage, target, expected):
     assert propose_replicas(found, usage, 4, target, NOW).replicas == expected
 
 
-def test_the_proposal_tells_what_is_used():
+def test_the_proposal_reports_the_current_usage():
     found = propose_replicas(READY, used(READY, 250), 4, HALF, NOW)
     assert (found.average, found.utilization) == (250, 25)
 
@@ -84,7 +84,7 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize(("message", "case"), REFUSALS.items(), ids=REFUSALS)
-def test_a_metric_may_say_nothing(message, case):
+def test_a_metric_may_give_no_proposal(message, case):
     found, usage, target = case
     with pytest.raises(MetricError, match=message):
         propose_replicas(found, usage, 4, target, NOW)

@@ -70,7 +70,7 @@ def test_the_highest_recent_recommendation_counts():
     assert stabilize_recommendation(history, 5, 2, spec(), NOW + 150)[0] == 2
 
 
-def test_windows_hold_both_directions():
+def test_stabilization_windows_apply_in_both_directions():
     of = spec(up=rules(window=60), down=rules(window=0))
     history = ScalingHistory([(NOW - 30, 3)])
     found, (reason, _) = stabilize_recommendation(history, 3, 8, of, NOW)

@@ -67,7 +67,7 @@ async def autoscaler(cluster, condition):
 
 
 @pytest.mark.parametrize(("queue", "least"), [("20", 0), ("0", 2)], ids=["by the metric", "by a new minimum"])
-def test_pods_come_back_from_zero(queue, least):
+def test_a_workload_scales_up_from_zero(queue, least):
     async def scenario(cluster):
         await autoscaler(cluster, lambda found: has_condition(found.status.conditions, "ScaledToZero"))
         await cluster.client.wait_for(Deployment, "web", lambda found: not found.status.replicas)
@@ -80,7 +80,7 @@ def test_pods_come_back_from_zero(queue, least):
     play(1, scenario)
 
 
-def test_the_zero_of_a_user_switches_the_autoscaler_off():
+def test_scaling_to_zero_by_hand_disables_the_autoscaler():
     async def scenario(cluster):
         found = await autoscaler(cluster, lambda found: found.status.conditions)
         assert find_condition(found.status.conditions, "ScalingActive").reason == "ScalingDisabled"
@@ -88,7 +88,7 @@ def test_the_zero_of_a_user_switches_the_autoscaler_off():
     play(0, scenario)
 
 
-def test_the_status_names_the_generation_that_it_is_about():
+def test_the_status_has_the_observed_generation():
     async def scenario(cluster):
         found = await autoscaler(cluster, lambda found: found.status.observed_generation == 1)
         assert found.metadata.generation == 1

@@ -30,7 +30,7 @@ async def scale(client: Client) -> None:
     await client.wait_for(Deployment, "web", lambda found: found.status.replicas == 1, timeout=900)
 
 
-def test_busy_pods_get_company_and_idle_ones_go() -> None:
+def test_busy_pods_scale_up_and_idle_ones_scale_down() -> None:
     async def main() -> None:
         async with Cluster(nodes=1, replicas=1, seed=1, clock=LoopClock(1.7e9)) as cluster:
             await scale(cluster.client)

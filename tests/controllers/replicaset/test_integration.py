@@ -35,7 +35,7 @@ async def status_becomes(cluster, name, kind=ReplicaSet, **wanted):
     await cluster.until(reached, f"{wanted}")
 
 
-async def test_makes_pods_and_tells_of_them(running):
+async def test_creates_pods_and_reports_them(running):
     owner = await running.client.create(replica_set())
     pods = await running.pods_become(3)
     for pod in pods:
@@ -101,7 +101,7 @@ async def test_adopts_orphans_and_releases_what_no_longer_matches(running):
     assert (await running.client.get(Pod, "stray", namespace="default")).metadata.uid == stray.metadata.uid
 
 
-async def test_a_failure_to_create_is_a_condition_until_it_is_over(running):
+async def test_a_failure_to_create_is_a_condition_until_it_ends(running):
     async def refused():
         status = (await running.client.get(ReplicaSet, "web", namespace="default")).status
         return [(each.type, each.status, each.reason) for each in status.conditions]
@@ -133,7 +133,7 @@ async def test_available_after_min_ready_seconds_without_another_event(cluster):
     await status_becomes(cluster, "web", available_replicas=1)
 
 
-async def test_a_replication_controller_is_the_same_engine(running):
+async def test_a_replication_controller_behaves_like_a_replica_set(running):
     owner = ReplicationController(
         metadata=meta("old"),
         spec=ReplicationControllerSpec(replicas=2, selector={"app": "web"}, template=template()),
@@ -146,7 +146,7 @@ async def test_a_replication_controller_is_the_same_engine(running):
     await running.pods_become(0)
 
 
-async def test_more_than_a_burst(running):
+async def test_more_replicas_than_the_burst_limit_are_created(running):
     await running.client.create(replica_set(replicas=1200))
     await running.pods_become(1200)
     await status_becomes(running, "web", replicas=1200)

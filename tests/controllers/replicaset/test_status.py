@@ -38,7 +38,7 @@ def pod(ready=None, **labels):
     return Pod(metadata=meta("p", labels=labels or {"app": "web"}), status=PodStatus(conditions=conditions))
 
 
-def test_counts():
+def test_the_status_counts_the_replicas():
     pods = [pod(), pod(NOW - 5), pod(NOW - 5, app="web", tier="a", more="x")]
     status, wait = calculate_status(REPLICA_SET, replica_set(), pods, 2, error=None, now=NOW)
     assert (status.replicas, status.fully_labeled_replicas, status.ready_replicas) == (3, 1, 2)
@@ -56,7 +56,7 @@ def test_the_next_pod_that_becomes_available_is_waited_for():
     ("active", "reason"),
     [pytest.param(1, "FailedCreate", id="create"), pytest.param(5, "FailedDelete", id="delete")],
 )
-def test_a_failure_is_told_until_it_is_over(active, reason):
+def test_a_replica_failure_is_reported_until_it_ends(active, reason):
     owner = replica_set()
     pods = [pod()] * active
     status, _ = calculate_status(REPLICA_SET, owner, pods, 0, error=ValueError("quota"), now=NOW)

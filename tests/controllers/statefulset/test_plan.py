@@ -109,11 +109,11 @@ STEPS = {
 
 
 @pytest.mark.parametrize(("spec", "pods", "create", "delete"), STEPS.values(), ids=STEPS)
-def test_the_next_step(spec, pods, create, delete):
+def test_the_next_step_is_planned(spec, pods, create, delete):
     assert step(stateful_set(**spec), pods) == (create, delete)
 
 
-def test_new_pods_have_the_old_revision_where_the_update_has_not_come():
+def test_new_pods_have_the_old_revision_where_the_update_has_not_arrived():
     during = view(stateful_set(current=2), "")
     assert [during.revision_for(number) for number in range(3)] == ["old", "old", "new"]
     canary = view(stateful_set(partition=1, start=3), "")
@@ -158,7 +158,7 @@ POLICIES = {
 
 
 @pytest.mark.parametrize(("policy", "number", "expected"), POLICIES.values(), ids=POLICIES)
-def test_claims_go(policy, number, expected):
+def test_pvcs_are_deleted_by_the_retention_policy(policy, number, expected):
     made = policy and StatefulSetPersistentVolumeClaimRetentionPolicy(
         when_deleted=policy[0], when_scaled=policy[1]
     )
@@ -171,7 +171,7 @@ def test_claims_go(policy, number, expected):
     assert desired_owner_references(again, of, pod) == found
 
 
-def test_a_claim_with_another_controller_stays_its_own():
+def test_a_pvc_with_another_controller_is_left_alone():
     policy = StatefulSetPersistentVolumeClaimRetentionPolicy(when_deleted="Delete", when_scaled="Retain")
     of = stateful_set(persistent_volume_claim_retention_policy=policy)
     other = OwnerReference(api_version="v1", kind="Disk", name="d", uid="d", controller=True)

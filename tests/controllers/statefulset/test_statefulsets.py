@@ -47,7 +47,7 @@ def change(image, partition=0):
     return {"spec": {"template": {"spec": {"containers": [container]}}, "updateStrategy": strategy}}
 
 
-async def test_a_canary_an_update_and_the_way_back():
+async def test_a_canary_an_update_and_a_rollback():
     async with Cluster(nodes=2) as cluster:
         client = cluster.client
         await client.create(web())
@@ -73,7 +73,7 @@ async def test_a_canary_an_update_and_the_way_back():
         }
 
 
-async def test_claims_stay_with_their_number_until_the_set_shrinks():
+async def test_pvcs_stay_with_their_ordinal_until_the_set_scales_down():
     async with Cluster(nodes=2) as cluster:
         client = cluster.client
         policy = StatefulSetPersistentVolumeClaimRetentionPolicy(when_deleted="Retain", when_scaled="Delete")
@@ -103,7 +103,7 @@ async def test_claims_stay_with_their_number_until_the_set_shrinks():
 
 
 @pytest.mark.parametrize("policy", ["OrderedReady", "Parallel"])
-async def test_an_ill_pod_holds_up_only_ordered_sets(cluster, policy):
+async def test_an_unhealthy_pod_blocks_only_ordered_sets(cluster, policy):
     """There is no kubelet here, so no pod becomes ready by itself."""
     cluster.run("statefulset")
     await cluster.client.create(web(2, pod_management_policy=policy))
@@ -134,7 +134,7 @@ async def test_orphans_are_adopted_by_their_names(cluster):
     assert HASH_LABEL not in other.metadata.labels
 
 
-def test_a_set_hears_when_a_name_that_it_needs_is_free():
+def test_a_set_is_requeued_when_a_name_that_it_needs_is_free():
     """A pod of a former set may have held it. Otherwise the set waits for the end of a long back-off."""
     sets = SimpleNamespace(
         get=lambda namespace, name: web() if (namespace, name) == ("default", "web") else None

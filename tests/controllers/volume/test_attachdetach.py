@@ -146,7 +146,7 @@ async def test_only_one_of_two_nodes_gets_an_exclusive_volume(cluster):
     await attachments(cluster, 1)
 
 
-async def test_nobody_is_warned_while_a_volume_leaves_its_last_node(cluster):
+async def test_no_warning_is_given_while_a_volume_detaches_from_its_last_node(cluster):
     """The attacher has a finalizer on the attachment until it has detached the volume."""
     await a_bound_claim(cluster, RWO)
     for name in ("a", "b"):
@@ -173,7 +173,7 @@ async def test_nobody_is_warned_while_a_volume_leaves_its_last_node(cluster):
     await cluster.until(moved)
 
 
-async def test_pods_hear_of_an_attacher_that_does_not_answer(cluster, monkeypatch):
+async def test_pods_get_an_event_about_an_unresponsive_attacher(cluster, monkeypatch):
     monkeypatch.setattr(attachdetach, "MAX_WAIT_FOR_ATTACHER", 0.02)
     await cluster.node("a")
     await a_bound_claim(cluster, RWO)
@@ -341,7 +341,7 @@ async def test_a_driver_that_attaches_nothing_is_not_asked(cluster):
     assert (await attachments(cluster, 1))[0].spec.attacher == "other.csi"
 
 
-async def test_a_claim_that_wants_more_waits_for_its_driver(cluster):
+async def test_a_pvc_expansion_waits_for_its_driver(cluster):
     await a_bound_claim(cluster, RWO)
     made = await cluster.client.get(PersistentVolumeClaim, "data", namespace="default")
     await cluster.client.update_status(

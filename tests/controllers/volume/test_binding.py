@@ -239,7 +239,7 @@ def test_a_volume_stays_until_its_provisioner_has_deleted_the_content(provisione
     assert with_volume_migration_metadata(made).metadata.finalizers == expected
 
 
-def test_a_pod_is_over_when_it_is_deleted_and_nothing_runs():
+def test_a_pod_counts_as_terminated_when_it_is_deleted_and_nothing_runs():
     def pod(*states, **metadata):
         statuses = tuple(ContainerStatus(name="c", state=state) for state in states)
         made = user("web", "data")

@@ -40,7 +40,7 @@ def bound(found):
     return found.status.phase == "Bound"
 
 
-async def test_volumes_come_and_go_with_their_claims():
+async def test_volumes_are_created_and_deleted_with_their_pvcs():
     async with Cluster(nodes=2) as cluster:
         client = cluster.client
         await client.create(claim("one"))
@@ -97,7 +97,7 @@ async def test_an_attributes_class_stays_while_a_claim_names_it():
         await client.wait_for_deletion(VolumeAttributesClass, "fast")
 
 
-async def test_a_retained_volume_waits_for_a_person():
+async def test_a_retained_volume_waits_for_manual_reclamation():
     async with Cluster() as cluster:
         client = cluster.client
         await client.create(volume(persistent_volume_reclaim_policy="Retain"))
@@ -267,7 +267,7 @@ async def test_a_released_volume_waits_for_its_last_pods_and_for_the_driver_that
         assert (await cluster.client.get(PersistentVolume, name)).status.phase == "Released"
 
 
-async def test_a_pod_says_why_its_own_claim_is_not_made():
+async def test_a_pod_reports_why_its_ephemeral_pvc_is_not_created():
     async with Cluster(nodes=0) as cluster:
         client = cluster.client
         limit = LimitRangeItem(type="PersistentVolumeClaim", max={"storage": Quantity("1Mi")})

@@ -31,11 +31,11 @@ from kube.cri.linux import LinuxContainerResources, LinuxContainerSecurityContex
     ],
     ids=["a name is a number", "a list repeats its field"],
 )
-def test_encoding(message, data):
+def test_messages_are_encoded(message, data):
     assert encode(message) == bytes.fromhex(data)
 
 
-def test_zero_differs_from_nothing():
+def test_zero_differs_from_unset():
     nothing, zero = (
         encode(LinuxContainerSecurityContext()),
         encode(LinuxContainerSecurityContext(run_as_user=0)),
@@ -54,7 +54,7 @@ def test_bytes_that_are_not_utf_8_are_replaced():
     assert encode_positional_protobuf_message("k\udcff") == encode_positional_protobuf_message("k\ufffd")
 
 
-def test_a_status_survives():
+def test_a_status_round_trips():
     status = ContainerStatus(
         id="c1",
         name="web",

@@ -31,7 +31,7 @@ USERS = "kube:$2b$04$C7KeafOwE.d.TN1doAeB6eGkpZW7UtNN4RGccHqC7P/rCdRegTQGS\n"
 """The password is ``secret``."""
 
 
-async def test_the_life_of_a_pod(pod):
+async def test_a_pod_is_started_stopped_and_removed(pod):
     runtime, events = pod.runtime, []
     assert (runtime.name, bool(runtime.version)) == ("containerd", True)
     container = await pod.run("echo out; echo err >&2; exec busybox sleep 1000")
@@ -157,7 +157,7 @@ async def test_a_node_that_starts_again_waits_until_containerd_has_recovered(pod
         await again.aclose()
 
 
-async def test_failures_have_the_words_of_the_runtime(pod):
+async def test_failures_have_the_runtimes_messages(pod):
     with pytest.raises(RuntimeServiceError, match=r"OCI runtime create failed: .*nope"):
         await pod.run(command=("/nope",))
     with pytest.raises(NotFoundError, match="rpc error: code = NotFound desc = "):

@@ -77,11 +77,11 @@ def working(output):
     return [each["name"] for each in json.loads(output)["runtimes"] if each["works"]]
 
 
-def test_root(guest, systemd):
+def test_root_gets_cgroups_v2(guest, systemd):
     passed(guest, f"REQUIRE_NODE=root {PYTEST} {' '.join(OF_ROOT[systemd])}")
 
 
-def test_an_ordinary_user(guest, systemd):
+def test_an_ordinary_user_gets_cgroups_v2(guest, systemd):
     passed(guest, f"{AS_USER} env REQUIRE_NODE=rootless {PYTEST} {' '.join(OF_USERS[systemd])}")
 
 

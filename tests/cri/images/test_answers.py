@@ -219,7 +219,7 @@ async def test_a_registry_on_the_loopback_interface_may_have_tls(serve, company)
 
 
 @pytest.mark.parametrize(("kind", "scheme"), [(HTTPProxy, "http"), (SOCKS5Proxy, "socks5")])
-async def test_a_companys_authority_and_proxy_are_used(serve, company, tmp_path, monkeypatch, kind, scheme):
+async def test_a_corporate_ca_and_proxy_are_used(serve, company, tmp_path, monkeypatch, kind, scheme):
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "none.pem"))
     async with kind(f"https://{await serve(registry, company)}").serve() as proxy:
         monkeypatch.setenv("HTTPS_PROXY", f"{scheme}://127.0.0.1:{proxy.port}")

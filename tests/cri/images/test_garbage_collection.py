@@ -42,7 +42,7 @@ async def collector(images, **policy):
     [(44, ["a", "b", "c", "d"]), (45, ["b", "c", "d"]), (57, ["c", "d"])],
     ids=["84 %", "85 %", "97 %"],
 )
-async def test_from_85_percent_on_the_longest_unused_images_go_until_80(others, left):
+async def test_least_recently_used_images_are_removed_from_85_percent_down_to_80(others, left):
     images = Images("a", "b", "c", "d", others=others)
     gc, _ = await collector(images)
     await gc.collect_unused_images(["d"])

@@ -59,7 +59,7 @@ async def test_a_shared_layer_is_fetched_and_kept_once(front, store):
     assert front.requests == [("HEAD", "/v2/app/manifests/1")]
 
 
-async def test_a_broken_connection_costs_only_the_rest(front, store):
+async def test_an_interrupted_download_resumes(front, store):
     image = Built(BASE)
     await push(front.registry, "app", image)
     front.cut_after = 100_000
@@ -81,7 +81,7 @@ async def test_the_next_process_continues_a_download_and_removes_unfinished_work
     assert list((root / "work").iterdir()) == []
 
 
-async def test_a_damaged_beginning_is_fetched_again(front, store):
+async def test_a_corrupt_partial_download_is_fetched_again(front, store):
     image = Built(BASE)
     await push(front.registry, "app", image)
     (store._folder.root / "downloads").mkdir(parents=True)
@@ -130,7 +130,7 @@ async def test_errors_are_those_of_containerd(front, store, unused_tcp_port):
 
 
 @pytest.mark.parametrize("token", [None, "abc"], ids=["basic", "bearer"])
-async def test_a_pod_s_pull_secret_opens_a_registry(front, store, token):
+async def test_a_pods_pull_secret_authenticates_to_a_registry(front, store, token):
     await push(front.registry, "app", Built(BASE))
     front.user, front.token = "me:secret", token
     config = {"auths": {front.address: {"username": "me", "password": "secret"}}}

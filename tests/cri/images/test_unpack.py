@@ -75,7 +75,7 @@ async def test_whiteouts_are_those_of_overlayfs(unpacked):
     assert sorted(path.name for path in root.iterdir()) == ["etc", "kept", "replaced", "var"]
 
 
-async def test_nothing_leaves_the_folder_of_the_layer(unpacked, tmp_path):
+async def test_no_entry_escapes_the_layer_directory(unpacked, tmp_path):
     outside = tmp_path / "outside"
     outside.mkdir()
     up = "../" * 20
@@ -121,7 +121,7 @@ async def test_a_malformed_layer_is_refused(unpacked, bad, reason):
         await unpacked(bad)
 
 
-async def test_a_bomb_ends_before_the_disk_is_full(unpacked):
+async def test_a_decompression_bomb_is_stopped_before_the_disk_is_full(unpacked):
     """A header is enough to claim a file larger than the disk."""
     info, _ = entry("huge")
     info.size = 2**50
@@ -141,7 +141,7 @@ async def test_other_compressions_and_missing_padding(unpacked):
     assert (await unpacked(content=unpadded) / "file").read_bytes() == b"abc"
 
 
-async def test_another_content_than_the_image_says_is_refused(tmp_path):
+async def test_content_with_a_wrong_digest_is_rejected(tmp_path):
     require_user_namespaces()
     (tmp_path / "layer").write_bytes(layer(entry("file")))
     with pytest.raises(ImageError, match="wrong diff id calculated on extraction"):

@@ -54,7 +54,7 @@ PEERS = {
 
 
 @pytest.mark.parametrize("name", PEERS)
-def test_peers(name):
+def test_policy_peers_select_addresses(name):
     peer, expected = PEERS[name]
     objects = (
         namespace("default"),
@@ -82,7 +82,7 @@ PORTS = {
 
 
 @pytest.mark.parametrize("name", PORTS)
-def test_ports(name):
+def test_policy_ports_select_traffic(name):
     ports, expected = PORTS[name]
     pods = pod("a", "10.0.0.2", ports=[("web", 80)]), pod("b", "10.0.0.3", ports=[("web", 8080), ("x", 1)])
     assert rules(policy("p", egress=[{"ports": ports}], policyTypes=["Egress"]), *pods) == expected

@@ -38,7 +38,7 @@ V2 = {
 
 
 @pytest.mark.parametrize("files", [V1, V2], ids=["v1", "v2"])
-def test_both_versions_say_the_same(tmp_path, monkeypatch, files):
+def test_cgroup_v1_and_v2_report_the_same_values(tmp_path, monkeypatch, files):
     for name, content in files.items():
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -53,7 +53,7 @@ def test_both_versions_say_the_same(tmp_path, monkeypatch, files):
     assert cgroups.read_disk_io_counters("/pod/c") == (DiskIo("0:0", 3, 4, 30, 40),)
 
 
-def test_groups_of_version_2_say_how_long_their_processes_have_waited(tmp_path, monkeypatch):
+def test_cgroup_v2_reports_pressure_stall_times(tmp_path, monkeypatch):
     (tmp_path / "cgroup.controllers").touch()
     (tmp_path / "c").mkdir()
     (tmp_path / "c/io.pressure").write_text(

@@ -169,7 +169,7 @@ async def test_a_mounted_file_keeps_its_name_for_a_program(runtime: str, real_no
         ("*", "host:///bin/sh", False),
     ],
 )
-def test_patterns(pattern: str, image: str, matches: bool) -> None:
+def test_host_image_patterns_match_images(pattern: str, image: str, matches: bool) -> None:
     assert (find_image_rule(parse_host_images([pattern]), image) is not None) == matches
 
 

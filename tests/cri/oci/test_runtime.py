@@ -230,7 +230,7 @@ async def test_a_pod_in_the_network_of_its_node(rig):
     assert (await rig.runtime.pod_status("u")).sandbox.ips == ()
 
 
-async def test_mounts(rig, tmp_path):
+async def test_volumes_are_mounted(rig, tmp_path):
     (tmp_path / "data").mkdir()
     (tmp_path / "data/file").write_text("words")
     folder = Mount("/data", str(tmp_path / "data"), readonly=True)
@@ -241,7 +241,7 @@ async def test_mounts(rig, tmp_path):
         await rig.run(container, "touch", "/data/new")
 
 
-async def test_the_log_goes_on_in_a_new_file(rig):
+async def test_the_log_continues_in_a_new_file(rig):
     script = "while :; do echo line; sleep 0.01; done"
     container = await rig.container(await rig.sandbox(), "sh", "-c", script)
     (rig.logs / "u/c/0.log").rename(rig.logs / "old")

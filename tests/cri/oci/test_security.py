@@ -33,7 +33,7 @@ def test_a_device_has_its_path_in_the_container_and_the_access_to_it():
     ("path", "why"), [("/dev/absent", "no such file or directory"), ("/etc/passwd", "not a device node")]
 )
 @needs.special_files
-def test_what_is_no_device_is_refused(path, why):
+def test_a_path_that_is_no_device_is_rejected(path, why):
     with pytest.raises(RuntimeServiceError, match=f'^lookup device "{path}": {why}$'):
         container_devices(config(Device("/dev/x", path)))
 

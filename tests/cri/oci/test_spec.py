@@ -90,7 +90,7 @@ def test_variables_of_the_container_win_over_those_of_the_image():
     ],
     ids=["default", "privileged", "only one", "all but one"],
 )
-def test_capabilities(context, has, lacks):
+def test_capabilities_are_added_and_dropped(context, has, lacks):
     config = ContainerConfig("c", "i", "i", linux=LinuxContainerConfig(security_context=context))
     names = set(compute_container_capabilities(config, CAPABILITIES))
     assert has <= names
@@ -104,7 +104,7 @@ def test_mounts_of_the_container_replace_the_usual_ones_and_outer_folders_come_f
     assert listed["/a"]["options"] == ["rbind", "rprivate", "ro"]
 
 
-def test_limits():
+def test_resource_limits_are_set_in_the_spec():
     limits = LinuxContainerResources(cpu_shares=2, memory_limit_in_bytes=5, unified={"memory.high": "4"})
     assert build_resources_spec(limits) == {
         "cpu": {"shares": 2},

@@ -156,7 +156,7 @@ async def test_an_attached_client_talks_with_the_first_process(rig, streams):
         await streams.attach(container, client)
 
 
-async def test_a_client_leaves_a_process_that_may_read_on(rig, streams):
+async def test_a_process_keeps_its_stdin_after_a_client_detaches(rig, streams):
     container = await rig.container(await rig.sandbox(), "cat", stdin=True)
     await streams.attach(container, Client((b"", b"one\n"), (b"one", b"")))
     assert rig.status(container).state is ContainerState.RUNNING

@@ -66,7 +66,7 @@ def test_a_coroutine_that_does_not_exist():
         ("nginx:1.27", False),
     ],
 )
-def test_references(image, is_readable):
+def test_program_references_are_parsed(image, is_readable):
     assert is_host_program_image(image) is is_readable
 
 

@@ -31,7 +31,7 @@ REWRITER = PortAndPathRewriter(
         ("*/hook", "example.com/hook:v3", True),
     ],
 )
-def test_which_images_a_rule_is_for(rule, image, fits):
+def test_a_rule_matches_the_expected_images(rule, image, fits):
     assert (find_image_rule([ImageRule(image=rule, command="x")], image) is not None) is fits
 
 
@@ -50,7 +50,7 @@ def test_rules_in_a_file_and_on_the_command_line():
 @pytest.mark.parametrize(
     "data", [b"image: a", b"- image: a", b"- {image: a, comand: b}", b"- {", b"- {image: a, address: here}"]
 )
-def test_mistakes_in_a_file(data):
+def test_errors_in_a_rules_file_are_reported(data):
     with pytest.raises(ValueError):  # the texts are for people
         parse_rules(data)
 

@@ -154,7 +154,7 @@ async def whoami(pod: PodProgram) -> int:
 
 
 @pytest.mark.kube_cluster(listen=("127.0.0.1", 0), programs=[ImageRule(image="python", run=whoami)])
-async def test_a_coroutine(kube_cluster: Cluster):
+async def test_a_coroutine_runs_as_a_container(kube_cluster: Cluster):
     await run(kube_cluster, ["a"], image="python")
     pod = await kube_cluster.client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Failed")
     ended = pod.status.container_statuses[0].state.terminated
@@ -167,7 +167,7 @@ async def test_a_coroutine(kube_cluster: Cluster):
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="missing", command="/no/such/program")])
 @pytest.mark.parametrize("image", ["missing", "missing:1"], ids=["pulled", "present"])
-async def test_a_missing_program(kube_cluster: Cluster, image: str):
+async def test_a_missing_program_is_reported(kube_cluster: Cluster, image: str):
     await run(kube_cluster, [], image=image, policy="Always")
 
     def reason(pod: Pod) -> str:

@@ -93,7 +93,7 @@ async def served(cluster: Cluster) -> None:
 @pytest.mark.kube_cluster(
     listen=("127.0.0.1", 0), programs=[ImageRule(image="example.com/hook", command=HOOK)]
 )
-async def test_a_program_answers_webhooks(kube_cluster: Cluster):
+async def test_a_program_serves_webhooks(kube_cluster: Cluster):
     client = kube_cluster.client
     await apply(kube_cluster)
     await served(kube_cluster)

@@ -57,7 +57,7 @@ def pulls(annotations):
     ],
     ids=str,
 )
-def test_each_key(annotations, changes):
+def test_each_annotation_sets_its_behavior(annotations, changes):
     assert read(annotations) == ContainerRunBehaviour(**changes)
 
 
@@ -66,7 +66,7 @@ def test_each_start_uses_the_next_value_of_a_list_and_then_the_last(attempt, cod
     assert read({"exit-code": "1, 2, 0"}, attempt=attempt).exit_code == code
 
 
-def test_a_range_is_drawn_from_the_given_chance():
+def test_a_range_is_drawn_from_the_given_rng():
     first, second = read({"run-time": "1s..5s"}), read({"run-time": "1s..5s"})
     assert first == second
     assert 1 <= first.run_time <= 5
@@ -90,7 +90,7 @@ def test_a_range_is_drawn_from_the_given_chance():
         ("9" * 400, FOREVER),
     ],
 )
-def test_durations_as_people_write_them(text, seconds):
+def test_common_duration_notations_are_accepted(text, seconds):
     assert read({"run-time": text}).run_time == seconds
 
 
@@ -99,7 +99,7 @@ def test_the_shorter_end_of_a_range_takes_the_unit_of_the_longer():
 
 
 @pytest.mark.parametrize(("text", "result"), [("False", False), ("no", False), (" TRUE", True), ("on", True)])
-def test_true_and_false_as_people_write_them(text, result):
+def test_common_boolean_notations_are_accepted(text, result):
     assert read({"readiness": text}).readiness.value_at(0) is result
 
 
@@ -189,7 +189,7 @@ def test_the_default_behaviour_depends_on_the_restart_policy(kind, policy, run_t
     ],
     ids=str,
 )
-def test_pulls(annotations, expected):
+def test_annotations_script_image_pulls(annotations, expected):
     pull = pulls(annotations)
     assert (pull.delay, pull.failures, pull.absent) == expected
 

@@ -27,7 +27,7 @@ FORMS = [
 
 
 @pytest.mark.parametrize(("text", "expected"), FORMS, ids=str)
-def test_texts_and_objects_mean_the_same(text, expected):
+def test_string_and_object_forms_are_equivalent(text, expected):
     assert parse_distribution(text, parse_duration_range) == expected
     assert parse_distribution(str(expected), parse_duration_range) == expected
 
@@ -48,6 +48,6 @@ def test_the_middle_of_many_values(distribution, middle):
     "text",
     ["normal(1s)", "exponential(0)", "weighted()", "weighted(1s: -1)", "poisson(3)", "normal(1s..2s, 1s)", "lognormal(1s)"],
 )  # fmt: skip
-def test_what_is_no_distribution(text):
+def test_an_invalid_distribution_is_rejected(text):
     with pytest.raises(ValueError):  # the callers write the message
         parse_distribution(text, parse_duration_range)

@@ -84,7 +84,7 @@ async def test_stopping_a_sandbox_kills_its_containers_and_releases_its_address(
     assert len(rig.runtime) == 0
 
 
-async def test_addresses_go_round_and_run_out(rig: Rig):
+async def test_addresses_wrap_around_and_run_out(rig: Rig):
     taken = [await rig.sandbox(uid=str(number)) for number in range(5)]
     with pytest.raises(RuntimeServiceError, match="no IP addresses available"):
         await rig.sandbox(uid="more")

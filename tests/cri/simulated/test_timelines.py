@@ -44,6 +44,6 @@ def test_phases_have_the_form_of_texts():
 @pytest.mark.parametrize(
     "text", ["", "1, 2", "1..2", "1 for 5s, 2, repeat", "1 for 0s", "1 for 1s..2s", "repeat"]
 )
-def test_what_is_no_timeline(text):
+def test_an_invalid_timeline_is_rejected(text):
     with pytest.raises(ValueError):  # the callers write the message
         parse_timeline(text, parse_quantity_as_integer)

@@ -56,7 +56,7 @@ async def run(command, terminal, slept=None):
         (["tee"], b"typed\n", b"", 0),
     ],
 )
-async def test_commands(command, out, error, code):
+async def test_scripted_commands_print_their_output(command, out, error, code):
     terminal = Terminal(b"typed\n")
     assert await run(command, terminal) == code
     assert (terminal.out, terminal.error) == (out, error)
@@ -68,7 +68,7 @@ async def test_an_unknown_command_says_how_to_script_it():
     assert b"sim.kube-actors.dev/exec" in terminal.error
 
 
-async def test_pauses():
+async def test_a_transcript_can_pause():
     slept = []
     assert await run(["wait"], Terminal(), slept) == 0
     assert slept == [60]
@@ -91,6 +91,6 @@ async def test_a_shell_reads_commands(typed, is_tty, out, code):
 
 
 @pytest.mark.parametrize("text", ["no command", "$ a\n[exit 256]", "$ a\n[exit]", "$ a\n[sleep soon]", '$ "'])
-def test_mistakes(text):
+def test_an_invalid_transcript_is_rejected(text):
     with pytest.raises(ValueError):  # `behaviour` writes the message
         parse_transcript(text)

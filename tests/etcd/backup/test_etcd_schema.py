@@ -98,7 +98,7 @@ REQUESTS = st.one_of(
 @pytest.mark.long
 @settings(max_examples=300, deadline=None)
 @given(st.lists(REQUESTS, max_size=40), st.integers(0, 30))
-def test_what_was_is_what_is_again(requests: list[Any], restored_after: int) -> None:
+def test_a_state_round_trips_through_the_etcd_schema(requests: list[Any], restored_after: int) -> None:
     """Every revision that can be read, every change that a watch can see, leases and what hangs on them; also where pruning is not done."""
     made = machine()
     for number, request in enumerate(requests):
@@ -257,7 +257,7 @@ def test_a_restored_lease_has_its_whole_ttl() -> None:
     assert found.leases == (LeaseSnapshot(5, 60),)
 
 
-def test_a_key_of_a_lease_that_is_not_there_stays_for_good() -> None:
+def test_a_key_with_a_missing_lease_is_kept_permanently() -> None:
     """An etcd that starts with such data does the same. Earlier versions of the key do not matter."""
     keys = {
         revision(2): key_value(b"a", 2, 2, 1, 6),

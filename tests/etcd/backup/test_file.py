@@ -76,7 +76,7 @@ def test_an_empty_store_has_a_backup_too(tmp_path: Path) -> None:
     assert (backup_status(file).revision, backup_status(file).keys) == (0, 5)
 
 
-def test_it_is_as_etcds_clients_expect_it() -> None:
+def test_a_backup_has_the_format_that_etcd_clients_expect() -> None:
     pieces = list(encode_backup(snapshot(machine())))
     assert max(map(len, pieces)) <= CHUNK_BYTES
     whole = b"".join(pieces)
@@ -84,12 +84,12 @@ def test_it_is_as_etcds_clients_expect_it() -> None:
     assert hashlib.sha256(whole[:-32]).digest() == whole[-32:]
 
 
-def test_its_first_piece_has_the_total_size(whole: bytes) -> None:
+def test_the_first_chunk_has_the_total_size(whole: bytes) -> None:
     first = next(piece for piece in encode_backup(snapshot(machine())) if piece)
     assert read_backup_size(first) == len(whole)
 
 
-def test_it_is_made_in_small_steps() -> None:
+def test_a_backup_is_created_in_small_steps() -> None:
     """This does not depend on the size of the values in a piece, or on the order in which keys were
     compacted.
     """
@@ -143,14 +143,14 @@ def test_the_state_is_that_of_one_moment() -> None:
 
 
 @pytest.mark.parametrize("keep", [0, 31, 32, 544, -1, -33, -512])
-def test_a_part_of_one_is_refused(backup: Path, keep: int) -> None:
+def test_a_truncated_backup_is_rejected(backup: Path, keep: int) -> None:
     backup.write_bytes(backup.read_bytes()[:keep])
     with pytest.raises(BackupError, match=r"is not a backup|is damaged"):
         read_backup(backup)
 
 
 @pytest.mark.parametrize("keep", [0, 31, 32, 544, 4096, -1, -33, -4096 - 32])
-def test_a_part_of_one_has_no_status(backup: Path, keep: int) -> None:
+def test_a_truncated_backup_has_no_status(backup: Path, keep: int) -> None:
     backup.write_bytes(backup.read_bytes()[:keep])
     with pytest.raises(BackupError, match=r"is not a backup|is damaged"):
         backup_status(backup)
@@ -183,7 +183,7 @@ def test_a_flipped_byte_is_refused(backup: Path) -> None:
         data[at] ^= 4
 
 
-def test_something_else_with_a_right_digest_is_refused(backup: Path) -> None:
+def test_a_non_database_with_a_valid_digest_is_rejected(backup: Path) -> None:
     other = b"bolt" * 256
     backup.write_bytes(other + hashlib.sha256(other).digest())
     for reading in (read_backup, backup_status):
@@ -191,7 +191,7 @@ def test_something_else_with_a_right_digest_is_refused(backup: Path) -> None:
             reading(backup)
 
 
-def test_damage_with_a_right_digest_is_told_with_its_place(backup: Path, whole: bytes) -> None:
+def test_damage_with_a_valid_digest_is_reported_with_its_position(backup: Path, whole: bytes) -> None:
     data = bytearray(whole[:-32])
     data[3 * 4096] ^= 1
     backup.write_bytes(data + hashlib.sha256(data).digest())

@@ -108,7 +108,7 @@ async def test_a_proxy_from_the_environment_is_not_used_for_etcd(
         await store.put(b"k", b"v")
 
 
-async def test_without_permission_the_status_is_taken_from_other_answers(
+async def test_without_permission_the_status_is_taken_from_other_responses(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def refuse(service: MaintenanceService, request: object) -> None:
@@ -122,7 +122,7 @@ async def test_without_permission_the_status_is_taken_from_other_answers(
     assert (found.revision, found.keys, found.raft_term) == (2, 1, expected.raft_term)
 
 
-async def test_a_user_who_may_not_compact_is_told_once_what_helps(monkeypatch, caplog) -> None:
+async def test_a_user_who_may_not_compact_gets_one_warning_with_the_remedy(monkeypatch, caplog) -> None:
     async def refuse(service: KVService, request: object) -> None:
         raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: permission denied")
 

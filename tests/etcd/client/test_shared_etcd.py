@@ -89,7 +89,9 @@ async def test_a_cluster_runs_with_a_grant_for_its_prefix(endpoint: str) -> None
         assert (await cluster.store.status()).keys
 
 
-async def test_a_user_with_one_prefix_compacts_or_is_told_once_what_helps(endpoint: str, caplog) -> None:
+async def test_a_user_with_one_prefix_compacts_or_gets_one_warning_with_the_remedy(
+    endpoint: str, caplog
+) -> None:
     async with open_store(f"etcd://app:pw@{endpoint}/app/") as store:
         compactor = StoreCompactor(store, SystemClock(), interval=0)
         first = await store.put(b"/key", b"")

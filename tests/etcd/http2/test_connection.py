@@ -25,7 +25,7 @@ def test_settings_come_first_and_are_acknowledged() -> None:
 
 
 @given(st.lists(st.integers(1, 60), max_size=20))
-def test_bytes_may_come_in_any_pieces(cuts: list[int]) -> None:
+def test_bytes_may_arrive_in_any_chunks(cuts: list[int]) -> None:
     peer = Peer(greet=False)
     body = b"b" * 30
     data = (
@@ -53,7 +53,7 @@ def test_bytes_may_come_in_any_pieces(cuts: list[int]) -> None:
         ),
     ],
 )
-def test_a_wrong_beginning(data: bytes, code: ErrorCode) -> None:
+def test_an_invalid_connection_preface_is_rejected(data: bytes, code: ErrorCode) -> None:
     peer = Peer(greet=False)
     peer.send(data)
     assert peer.farewell()[0] is code
@@ -62,7 +62,7 @@ def test_a_wrong_beginning(data: bytes, code: ErrorCode) -> None:
 # ---- requests and responses
 
 
-def test_a_call() -> None:
+def test_a_request_gets_its_response() -> None:
     peer = Peer()
     call = peer.open(1)
     assert call.headers == ((b":method", b"POST"), (b":path", b"/x"), (b":scheme", b"http"))
@@ -77,7 +77,7 @@ def test_a_call() -> None:
     assert not peer.connection.streams
 
 
-def test_an_answer_before_the_request_is_whole_stops_the_client() -> None:
+def test_a_response_before_the_request_is_complete_stops_the_client() -> None:
     peer = Peer()
     call = peer.open(1)
     peer.connection.respond(call.stream, HEAD, b"no", TAIL)
@@ -319,7 +319,7 @@ def test_a_broken_connection_ends_with_the_reason(pieces: list[bytes], code: Err
     assert peer.farewell()[0] is code
 
 
-def test_a_broken_connection_tells_its_calls() -> None:
+def test_a_broken_connection_notifies_its_calls() -> None:
     peer = Peer()
     call = peer.open(1)
     peer.send(frames.encode_frame(frames.PUSH_PROMISE, 0, 1))
@@ -366,7 +366,7 @@ def test_floods_end_the_connection(pieces: list[bytes]) -> None:
     assert peer.farewell()[0] is ErrorCode.ENHANCE_YOUR_CALM
 
 
-def test_resets_are_allowed_beside_as_many_answers() -> None:
+def test_resets_are_allowed_in_proportion_to_responses() -> None:
     peer = Peer()
     for stream in range(1, 8_001, 4):
         call = peer.open(stream, END)
@@ -429,7 +429,7 @@ def test_a_graceful_end_waits_for_the_calls() -> None:
     assert peer.connection.closed
 
 
-def test_a_lost_transport_tells_the_calls() -> None:
+def test_a_lost_transport_notifies_the_calls() -> None:
     peer = Peer()
     call = peer.open(1)
     peer.connection.on_transport_lost()
@@ -441,7 +441,9 @@ def test_a_lost_transport_tells_the_calls() -> None:
 @given(
     st.lists(st.tuples(st.integers(0, 11), st.integers(0, 255), st.integers(0, 7), st.binary(max_size=20)))
 )
-def test_any_frames_are_taken_or_refused_but_nothing_else(pieces: list[tuple[int, int, int, bytes]]) -> None:
+def test_any_frames_are_accepted_or_rejected_without_another_error(
+    pieces: list[tuple[int, int, int, bytes]],
+) -> None:
     peer = Peer()
     peer.open(1)
     peer.send(*(frames.encode_frame(kind, flags, stream, payload) for kind, flags, stream, payload in pieces))

@@ -93,7 +93,7 @@ def test_the_window_of_the_connection_opens_by_itself() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from([0, 1, 3]), st.integers(1, 5_000)), max_size=60))
-def test_no_window_is_ever_passed(steps: list[tuple[int, int]]) -> None:
+def test_no_window_is_ever_exceeded(steps: list[tuple[int, int]]) -> None:
     """Whatever is sent fits into what was allowed, and when all is allowed all is sent."""
     peer = Peer()
     peer.send(setting(Setting.INITIAL_WINDOW_SIZE, 100))

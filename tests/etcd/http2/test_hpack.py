@@ -25,7 +25,7 @@ def test_the_rfcs_own_example() -> None:
 
 @pytest.mark.long
 @given(blocks=st.lists(st.tuples(FIELDS, st.booleans(), st.sampled_from([None, 0, 100, 4096])), max_size=6))
-def test_what_another_encoder_says_is_understood(
+def test_the_output_of_another_encoder_is_decoded(
     blocks: list[tuple[list[tuple[bytes, bytes]], bool, int | None]],
 ) -> None:
     encoder, decoder = hpack_package.Encoder(), hpack.Decoder(1 << 20)
@@ -37,7 +37,7 @@ def test_what_another_encoder_says_is_understood(
 
 
 @given(FIELDS)
-def test_what_is_said_is_understood_by_another_decoder(fields: list[tuple[bytes, bytes]]) -> None:
+def test_the_output_is_decoded_by_another_decoder(fields: list[tuple[bytes, bytes]]) -> None:
     decoded = hpack_package.Decoder().decode(hpack.encode(fields), raw=True)
     assert [(name, value) for name, value in decoded] == fields
 

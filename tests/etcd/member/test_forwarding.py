@@ -52,7 +52,7 @@ async def world() -> World:
     return World()
 
 
-async def test_the_answer_says_which_entries_they_are(world: World) -> None:
+async def test_the_response_identifies_the_appended_entries(world: World) -> None:
     sent = world.send(world.proposal(), world.proposal())
     assert all(proposal.term == TERM for proposal in sent)
     world.answer(1, 7)
@@ -85,7 +85,7 @@ async def test_proposals_that_the_leader_did_not_accept_are_tried_again(world: W
     assert sent[0].term == 0
 
 
-async def test_a_refusal_is_the_answer(world: World) -> None:
+async def test_a_refusal_is_returned_to_the_caller(world: World) -> None:
     (sent,) = world.send(world.proposal())
     world.answer(1, 0, error=serialize_error(NoSpaceError()))
     assert isinstance(await sent.future, NoSpaceError)

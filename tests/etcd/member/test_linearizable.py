@@ -31,7 +31,7 @@ async def turns() -> None:
         await asyncio.sleep(0)
 
 
-async def test_reads_of_one_turn_share_a_request() -> None:
+async def test_reads_of_one_loop_iteration_share_a_request() -> None:
     world = Questions()
     readers = await world.readers(50)
     assert world.asked == [101]

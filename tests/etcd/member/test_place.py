@@ -47,7 +47,7 @@ def test_the_flags_of_another_member_are_refused(
         check_member_identity(known, 3, name, urls)
 
 
-def test_the_table_is_what_the_committed_log_has_made_of_the_snapshots() -> None:
+def test_the_member_table_is_the_snapshot_plus_the_committed_log() -> None:
     storage = MemoryStorage((1, 2, 3))
     storage.apply_snapshot(initial_snapshot(table("", "", "")))
     at = storage.last_index()

@@ -41,13 +41,13 @@ class Asked:
         return question.number
 
 
-async def test_the_answer_is_the_result() -> None:
+async def test_the_response_is_the_result() -> None:
     asked = Asked()
     asked.questions.handle_response(Answer(ME, LEADER, await asked.number(), 60))
     assert await asked.task == 60
 
 
-async def test_an_error_may_be_the_answer() -> None:
+async def test_the_response_may_be_an_error() -> None:
     asked = Asked()
     error = serialize_error(LeaseNotFoundError(7))
     asked.questions.handle_response(Answer(ME, LEADER, await asked.number(), error=error))
@@ -79,7 +79,7 @@ async def test_the_answer_may_be_lost_with_its_connection() -> None:
         await asked.task
 
 
-async def test_all_waiting_callers_are_told_about_the_end() -> None:
+async def test_all_waiting_callers_are_notified_of_the_shutdown() -> None:
     asked = Asked()
     await asked.number()
     asked.questions.fail_all(StoppedError)

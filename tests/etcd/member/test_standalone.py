@@ -94,7 +94,7 @@ async def test_the_answer_of_a_forwarded_write_is_that_of_the_state_machine(thre
     assert (await follower.delete_range(b"k")).deleted == 1
 
 
-async def test_requests_of_one_turn_are_forwarded_as_one_batch(three: World) -> None:
+async def test_requests_of_one_loop_iteration_are_forwarded_as_one_batch(three: World) -> None:
     _, follower, _ = await roles(three)
     three.hub.said.clear()
     await asyncio.gather(*(follower.put(b"k%d" % number, b"v") for number in range(50)))
@@ -261,7 +261,7 @@ async def test_an_answer_to_an_earlier_process_of_the_member_is_ignored(three: W
 # ---- leases, watches, quota
 
 
-async def test_leases_live_at_the_leader_and_are_kept_from_anywhere(three: World) -> None:
+async def test_leases_live_at_the_leader_and_are_renewed_from_any_member(three: World) -> None:
     leader, follower, other = await roles(three)
     lease = await follower.grant(30)
     await other.put(b"k", b"v", lease.id)
@@ -287,7 +287,7 @@ async def test_a_lost_request_is_sent_again_when_the_connection_ends(three: Worl
     assert (await keeping).ttl == 30
 
 
-async def test_a_watch_at_a_follower_goes_on_over_leaders_and_over_a_snapshot(three: World) -> None:
+async def test_a_watch_at_a_follower_survives_leader_changes_and_a_snapshot(three: World) -> None:
     leader, follower, other = await roles(three)
     batches: list[WatchBatch] = []
     await follower.watch(b"k", b"l", sink=batches.append)
@@ -438,7 +438,7 @@ async def test_a_change_that_the_members_could_not_survive_is_refused(three: Wor
         await leader.add_member(("http://127.0.0.1:10",))
 
 
-async def test_of_changes_at_the_same_time_one_is_made(three: World) -> None:
+async def test_only_one_of_concurrent_membership_changes_is_applied(three: World) -> None:
     leader, follower, other = await roles(three)
     ids = [each.id for each in await leader.members()]
     changes = [

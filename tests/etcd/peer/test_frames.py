@@ -25,7 +25,7 @@ def pieces(data: bytes, cuts: list[int]) -> list[bytes]:
 
 
 @given(frames=FRAMES, cuts=st.lists(st.integers(0, 10_000), max_size=20))
-def test_frames_come_out_as_they_went_in_however_they_are_cut(
+def test_frames_round_trip_however_they_are_split(
     frames: list[tuple[FrameKind, bytes]], cuts: list[int]
 ) -> None:
     data = PREAMBLE + b"".join(encode_frame(kind, payload) for kind, payload in frames)

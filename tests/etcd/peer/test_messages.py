@@ -111,7 +111,7 @@ def test_a_large_batch_is_split_over_frames() -> None:
 
 
 @given(st.binary(max_size=200))
-def test_bytes_of_nobody_are_refused(payload: bytes) -> None:
+def test_bytes_that_are_no_known_message_are_rejected(payload: bytes) -> None:
     try:
         messages = decode_messages(payload)
     except CodecError:
@@ -151,7 +151,7 @@ def test_an_error_comes_back_with_its_data(error: StoreError) -> None:
     assert vars(back) == vars(error)
 
 
-def test_an_error_that_is_not_for_answers_leaves_the_outcome_unknown() -> None:
+def test_an_error_that_cannot_be_sent_leaves_the_outcome_unknown() -> None:
     assert isinstance(deserialize_error(serialize_error(errors.EmptyKeyError())), errors.RequestTimeoutError)
 
 

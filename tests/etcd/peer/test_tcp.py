@@ -128,7 +128,7 @@ async def connected(one: Node, two: Node) -> None:
     await until(lambda: one.network.active_since(two.id) is not None)
 
 
-async def test_of_two_processes_that_are_one_member_the_first_stays(
+async def test_of_two_processes_with_one_member_id_the_first_stays(
     pair: tuple[Node, Node], node: Nodes, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Both processes log the conflict once, with the other's address. When the first one ends, the second one
@@ -167,7 +167,7 @@ async def test_all_kinds_of_messages_arrive_in_order(pair: tuple[Node, Node]) ->
     ]
 
 
-async def test_unsent_messages_are_reported_once_per_turn(node: Nodes) -> None:
+async def test_unsent_messages_are_reported_once_per_loop_iteration(node: Nodes) -> None:
     one = await node(1).listen()
     one.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=("http://127.0.0.1:1",))]))
     one.network.send([beat(1), beat(2), beat(3, to=9)])
@@ -206,7 +206,7 @@ async def test_a_snapshot_has_its_own_connection_and_its_result_is_reported(pair
     await until(lambda: SnapshotDeliveryReport(2, False) in one.got)
 
 
-async def test_a_member_that_was_removed_is_told_so(
+async def test_a_removed_member_is_notified(
     pair: tuple[Node, Node], caplog: pytest.LogCaptureFixture
 ) -> None:
     one, two = pair
@@ -243,7 +243,7 @@ async def test_a_wrong_member_is_refused_without_disturbing_others(
     assert not two.of(PeerDisconnected)
 
 
-async def test_a_member_that_joined_in_an_entry_yet_to_come_is_let_in_and_answered(node: Nodes) -> None:
+async def test_a_member_added_by_a_future_entry_is_accepted_and_answered(node: Nodes) -> None:
     behind, leader = await node(2, applied=5).listen(), await node(3, applied=6).listen()
     behind.network.set_members(MemberTable.from_members([MemberInfo(2, peer_urls=(behind.url,))]))
     meet(leader, behind)
@@ -358,7 +358,7 @@ async def test_a_message_in_the_name_of_another_member_ends_the_connection(
     assert not two.of(Heartbeat)
 
 
-async def test_a_connection_cut_without_a_word_is_noticed_by_both_and_made_anew(
+async def test_a_silently_cut_connection_is_detected_by_both_sides_and_reopened(
     node: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tcp, "KEEP_ALIVE", 0.05)
@@ -410,7 +410,7 @@ async def test_a_port_in_use_and_a_url_without_certificates_are_refused_in_one_l
 # ---- TLS
 
 
-async def test_members_with_certificates_of_one_authority_talk(node: Nodes, tmp_path: Path) -> None:
+async def test_members_with_certificates_of_one_ca_connect(node: Nodes, tmp_path: Path) -> None:
     authority = Authority(tmp_path, "ca")
     one = await node(1, tls=authority.member("one")).listen()
     two = await node(2, tls=authority.member("two")).listen()
@@ -424,7 +424,7 @@ async def test_members_with_certificates_of_one_authority_talk(node: Nodes, tmp_
     await until(lambda: SnapshotDeliveryReport(2, True) in one.got)
 
 
-async def test_a_certificate_of_another_authority_is_refused_by_either_side(
+async def test_a_certificate_of_another_ca_is_rejected_by_either_side(
     node: Nodes, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     ours, theirs = Authority(tmp_path, "ca"), Authority(tmp_path, "other-ca")
@@ -442,7 +442,7 @@ async def test_a_certificate_of_another_authority_is_refused_by_either_side(
     assert one.network.active_since(3) is None
 
 
-async def test_a_certificate_for_another_address_is_refused_by_who_dials(
+async def test_the_dialer_rejects_a_certificate_for_another_address(
     node: Nodes, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     authority = Authority(tmp_path, "ca")

@@ -184,7 +184,7 @@ async def new_leader(cluster: ProcessCluster, victim: MemberProcess) -> None:
         await asyncio.sleep(0.01)
 
 
-async def test_twenty_rounds_of_faults(tmp_path: Path) -> None:
+async def test_the_store_survives_twenty_rounds_of_faults(tmp_path: Path) -> None:
     rng = random.Random(int(os.environ.get("FAULTS_SEED", "3")))
     schedule = [(name, of) for name in FAULTS for of in ("leader", "leader", "leader", "follower")]
     rng.shuffle(schedule)

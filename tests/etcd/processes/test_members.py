@@ -233,7 +233,7 @@ async def endpoint(process: asyncio.subprocess.Process) -> str:
     return said.partition("serves etcd's API at http://")[2].partition(",")[0]
 
 
-async def test_a_member_that_waits_for_the_others_stops_when_it_is_told_to() -> None:
+async def test_a_member_that_waits_for_the_others_stops_on_request() -> None:
     async with Plain() as plain:
         first = await plain.start(0)
         await line(first, "Waiting for")
@@ -242,7 +242,7 @@ async def test_a_member_that_waits_for_the_others_stops_when_it_is_told_to() -> 
             assert await first.wait() == 0
 
 
-async def test_members_in_memory_begin_together_and_none_begins_twice() -> None:
+async def test_members_in_memory_start_together_and_none_starts_twice() -> None:
     async with Plain() as plain:
         first, second = await plain.start(0), await plain.start(1)
         await line(first, "Waiting for")
@@ -259,7 +259,7 @@ async def test_members_in_memory_begin_together_and_none_begins_twice() -> None:
         await store.aclose()
 
 
-async def test_members_with_certificates_take_nobody_without(tmp_path: Path) -> None:
+async def test_members_with_certificates_reject_peers_without_one(tmp_path: Path) -> None:
     authority, theirs = Authority(tmp_path, "ca"), Authority(tmp_path, "other-ca")
     async with Plain("https") as plain:
 
@@ -328,7 +328,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("flags", "reason"), REFUSED)
-def test_what_a_member_cannot_begin_with_is_one_line(
+def test_an_invalid_member_configuration_is_reported_in_one_line(
     flags: list[str], reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In this process, whose signals and logging stay as they are."""
@@ -348,7 +348,7 @@ def test_a_peer_port_in_use_is_one_line_and_leaves_nothing(tmp_path: Path) -> No
     assert not (tmp_path / "data").exists()
 
 
-async def test_whom_nobody_added_and_whose_data_is_lost_is_refused(
+async def test_an_unknown_member_and_one_with_lost_data_are_rejected(
     three: ProcessCluster, tmp_path: Path
 ) -> None:
     leader = await three.leader()

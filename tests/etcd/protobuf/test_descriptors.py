@@ -75,7 +75,7 @@ def test_a_module_without_descriptor_is_refused(tmp_path: Path) -> None:
 
 
 @given(st.binary(max_size=20), st.integers(-(2**63), 2**63 - 1), st.booleans())
-def test_messages_go_over_the_wire_and_come_back(key: bytes, lease: int, prev_kv: bool) -> None:
+def test_messages_round_trip_over_the_wire(key: bytes, lease: int, prev_kv: bool) -> None:
     sent = messages.TxnRequest(success=[{"request_put": {"key": key, "lease": lease, "prev_kv": prev_kv}}])
     came = messages.TxnRequest.FromString(sent.SerializeToString())
     assert came == sent
@@ -84,7 +84,7 @@ def test_messages_go_over_the_wire_and_come_back(key: bytes, lease: int, prev_kv
     assert (op.request_put.key, op.request_put.lease, op.request_put.prev_kv) == (key, lease, prev_kv)
 
 
-def test_known_bytes() -> None:
+def test_messages_encode_to_known_bytes() -> None:
     """A put of k = v. According to etcd's documentation, the key is field 1 and the value field 2."""
     assert messages.PutRequest(key=b"k", value=b"v").SerializeToString() == b"\x0a\x01k\x12\x01v"
 

@@ -53,7 +53,7 @@ def fill(chance: random.Random, message: Any, depth: int = 0) -> Any:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.leaves_leases
-async def test_any_request(serving: Serving, caller: Caller, seed: int) -> None:
+async def test_no_request_breaks_the_server(serving: Serving, caller: Caller, seed: int) -> None:
     chance = random.Random(seed)
     unary = [
         row
@@ -87,7 +87,7 @@ async def test_any_request(serving: Serving, caller: Caller, seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_any_request_for_watches(serving: Serving, watching: Watching, seed: int) -> None:
+async def test_no_watch_request_breaks_the_server(serving: Serving, watching: Watching, seed: int) -> None:
     """A stream continues after any request, and a watch that is requested at the end is created."""
     chance = random.Random(seed)
     for number in range(300):

@@ -48,7 +48,7 @@ async def live(history: History, clock: FakeClock, seconds: int, writes: int = 1
 
 
 @pytest.mark.parametrize("period", [10, 60, 600])
-async def test_by_age(period: int) -> None:
+async def test_auto_compaction_works_by_age(period: int) -> None:
     history, clock = History(), FakeClock()
     async with TaskOwner("test") as tasks:
         tasks.start(compact_periodically(history, clock, float(period)), name="compaction")
@@ -61,7 +61,7 @@ async def test_by_age(period: int) -> None:
     assert history.revision - history.compacted[-1] <= 2.2 * period
 
 
-async def test_by_revisions() -> None:
+async def test_auto_compaction_works_by_revision_count() -> None:
     history, clock = History(), FakeClock()
     async with TaskOwner("test") as tasks:
         tasks.start(run_revision_compaction_loop(history, clock, 100), name="compaction")

@@ -98,7 +98,7 @@ async def history(serve: Serve) -> tuple[Any, int]:
 
 @pytest.mark.long
 @pytest.mark.leaves_leases
-async def test_what_this_store_saves_becomes_an_etcd_and_comes_back(
+async def test_a_backup_of_this_store_is_restored_in_etcd_and_back(
     serve: Serve, etcdctl_version: str, tmp_path: Path, started: list[Server]
 ) -> None:
     version = VERSIONS[etcdctl_version]
@@ -147,7 +147,7 @@ def stored(path: Path, replicas: int) -> StateMachine:
 
 
 @pytest.mark.long
-async def test_what_an_etcd_saves_becomes_a_store(
+async def test_a_backup_of_etcd_is_restored_in_this_store(
     etcdctl_version: str, tmp_path: Path, started: list[Server]
 ) -> None:
     server = etcd(VERSIONS[etcdctl_version], tmp_path)
@@ -227,7 +227,7 @@ async def test_three_members_begin_with_one_etcds_backup(tmp_path: Path, started
 
 
 @pytest.mark.long
-async def test_an_etcd_that_asks_who_one_is_is_not_opened_by_mistake(
+async def test_an_etcd_with_authentication_is_not_opened_by_mistake(
     tmp_path: Path, started: list[Server]
 ) -> None:
     server = etcd(DISTRO, tmp_path)

@@ -128,7 +128,7 @@ NO_LEASE = ("NOT_FOUND", "etcdserver: requested lease not found")
         ),
     ],
 )
-async def test_errors(
+async def test_invalid_requests_get_etcds_errors(
     serving: Serving, caller: Caller, refused: Refused, method: str, request_: Any, wanted: tuple[str, str]
 ) -> None:
     for _ in range(3):
@@ -204,7 +204,7 @@ async def test_a_deadline_is_kept_by_the_server(serve: Serve, refused: Refused) 
 
 
 @pytest.mark.parametrize("most", [2, 300])
-async def test_the_most_operations_of_a_txn_are_the_flags(serve: Serve, refused: Refused, most: int) -> None:
+async def test_the_max_txn_ops_flag_limits_a_txn(serve: Serve, refused: Refused, most: int) -> None:
     serving = await serve(config=EtcdServerConfig(max_txn_ops=most), max_txn_ops=most)
 
     def request(count: int, *more: dict[str, Any]) -> messages.TxnRequest:

@@ -56,7 +56,7 @@ async def put_in_frames(value: bytes, size: int) -> tuple[bytes, int]:
 
 
 @pytest.mark.parametrize("size", [1, 2, 5, 7, 10_000])
-async def test_a_request_is_put_together_whatever_its_frames(size: int) -> None:
+async def test_a_request_is_reassembled_from_any_frames(size: int) -> None:
     value = bytes(range(256))
     assert (await put_in_frames(value, size))[0] == value
 

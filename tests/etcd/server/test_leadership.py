@@ -50,7 +50,7 @@ async def look(member: Member) -> LeadershipMonitor:
         pytest.param("/etcdserverpb.Watch/Watch", None, False, id="a watch"),
     ],
 )
-async def test_what_a_learner_serves(path: str, request_: object, served: bool) -> None:
+async def test_a_learner_serves_only_some_calls(path: str, request_: object, served: bool) -> None:
     leadership = await look(Member(learner=True))
     head = GrpcRequestHeaders(path, None, {})
     assert leadership.needs_leadership_check(head)

@@ -175,7 +175,7 @@ async def events(caller: Caller, last: int, **fields: Any) -> list[messages.Even
 @pytest.mark.long
 @pytest.mark.parametrize("version", sample([DISTRO], of=[DEBIAN, DISTRO]))
 @pytest.mark.leaves_leases
-async def test_every_answer_equals_etcds(version: str, serving: Serving, tmp_path: Path) -> None:
+async def test_every_response_equals_etcds(version: str, serving: Serving, tmp_path: Path) -> None:
     server = etcd(version, tmp_path)
     await asyncio.to_thread(server.start)
     try:

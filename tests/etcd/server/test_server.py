@@ -84,7 +84,7 @@ async def test_probes_of_a_corrupt_member(serving: Serving, path: str, status: i
     assert (int(line.split()[1]), found) == (status, body)
 
 
-async def test_pages_over_http2(serving: Serving) -> None:
+async def test_status_pages_are_served_over_http2(serving: Serving) -> None:
     """curl and the kubelet's probes use HTTP/2 when there is TLS."""
     host, _, port = serving.endpoint.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port))
@@ -267,7 +267,7 @@ async def test_a_quiet_client_that_answers_is_kept(serve: Serve) -> None:
         pytest.param(frames.PREFACE + b"\xff" * 100, id="frames that are none"),
     ],
 )
-async def test_a_broken_client_is_cut_off_and_others_go_on(
+async def test_a_broken_client_is_disconnected_and_others_continue(
     serving: Serving, caller: Caller, data: bytes
 ) -> None:
     beside = Watching(caller)

@@ -86,7 +86,7 @@ async def test_a_long_range_is_complete(serving: Serving) -> None:
 
 
 @pytest.mark.leaves_leases
-async def test_keep_alive_goes_on_past_a_lease_that_is_gone(serving: Serving, caller: Caller) -> None:
+async def test_keep_alive_continues_past_a_missing_lease(serving: Serving, caller: Caller) -> None:
     await serving.store.grant(60, 5)
     call = caller("Lease/LeaseKeepAlive", None)
     found = []
@@ -112,7 +112,7 @@ async def test_time_to_live(serving: Serving, caller: Caller) -> None:
     assert (gone.TTL, gone.grantedTTL) == (-1, 0)
 
 
-async def test_status(serving: Serving, caller: Caller) -> None:
+async def test_status_reports_the_members_state(serving: Serving, caller: Caller) -> None:
     await serving.store.put(b"k", b"v" * 1000)
     status = await caller("Maintenance/Status", messages.StatusRequest())
     assert (status.version, status.leader, status.isLearner) == (SERVER_VERSION, 1, False)
@@ -153,7 +153,7 @@ async def test_snapshot_ends_with_its_digest(serving: Serving, caller: Caller) -
     assert hashlib.sha256(blob[:-32]).digest() == blob[-32:]
 
 
-async def test_alarms(serving: Serving, caller: Caller) -> None:
+async def test_alarms_are_raised_listed_and_disarmed(serving: Serving, caller: Caller) -> None:
     def alarms(response: Any) -> list[Alarm]:
         return [Alarm(each.memberID, AlarmType(each.alarm)) for each in response.alarms]
 
@@ -223,7 +223,7 @@ async def test_a_cancelled_call_leaves_the_queue(serving: Serving, caller: Calle
 
 
 @pytest.mark.leaves_leases
-async def test_an_election(serving: Serving, caller: Caller) -> None:
+async def test_an_election_has_one_leader(serving: Serving, caller: Caller) -> None:
     with pytest.raises(grpc.aio.AioRpcError, match="election: no leader"):
         await caller(election("Leader"), messages.LeaderRequest(name=b"e"))
     observed = caller(election("Observe"), messages.LeaderRequest(name=b"e"))
@@ -254,7 +254,7 @@ async def test_an_election(serving: Serving, caller: Caller) -> None:
 # ---- health
 
 
-async def test_health(serving: Serving, caller: Caller) -> None:
+async def test_the_health_service_reports_the_status(serving: Serving, caller: Caller) -> None:
     serving_ = messages.HealthCheckResponse.SERVING
     check = await caller("/grpc.health.v1.Health/Check", messages.HealthCheckRequest())
     assert check.status == serving_

@@ -77,7 +77,7 @@ async def test_many_watches_on_one_stream(serving: Serving, watching: Watching) 
         pytest.param({"range_end": b"k"}, EMPTY_RANGE, id="an end at the key"),
     ],
 )
-async def test_impossible_watches_are_refused(
+async def test_invalid_watches_are_rejected(
     serving: Serving, watching: Watching, fields: dict[str, Any], wanted: str
 ) -> None:
     assert (await watching.create(b"other", watch_id=7)).watch_id == 7
@@ -124,7 +124,9 @@ async def test_cancel_ends_one_watch(serving: Serving, watching: Watching) -> No
         pytest.param([9], [0, 1], id="one that nobody knows"),
     ],
 )
-async def test_filters(serving: Serving, watching: Watching, filters: list[int], wanted: list[int]) -> None:
+async def test_watch_filters_drop_event_types(
+    serving: Serving, watching: Watching, filters: list[int], wanted: list[int]
+) -> None:
     await watching.create(b"k", filters=filters)
     await watching.create(b"end")
     await serving.store.put(b"k", b"")
@@ -148,7 +150,7 @@ async def test_previous_values_are_sent_only_on_request(
     assert event.prev_kv.value == (b"old" if prev_kv else b"")
 
 
-async def test_no_key_is_the_smallest(serving: Serving, watching: Watching) -> None:
+async def test_an_empty_key_watches_from_the_smallest_key(serving: Serving, watching: Watching) -> None:
     await watching.create(b"", range_end=b"\0")
     await serving.store.put(b"anything", b"")
     assert seen(await watching.read()) == [(0, b"anything", 2)]
@@ -160,7 +162,7 @@ async def test_the_events_of_a_transaction_stay_together(serving: Serving, watch
     assert [revision for _, _, revision in seen(await watching.read())] == [2] * 10
 
 
-async def test_progress_of_all_comes_after_what_was_before(serving: Serving, watching: Watching) -> None:
+async def test_stream_progress_follows_earlier_events(serving: Serving, watching: Watching) -> None:
     await watching.create(b"a")
     await watching.create(b"b")
     for _ in range(3):
@@ -220,7 +222,9 @@ async def test_a_disconnected_client_leaves_nothing_behind(serving: Serving, wat
         pytest.param(False, [12], id="whole for who did not ask"),
     ],
 )
-async def test_fragments(serving: Serving, fragment: bool, wanted: list[int]) -> None:
+async def test_large_watch_responses_are_fragmented(
+    serving: Serving, fragment: bool, wanted: list[int]
+) -> None:
     """One revision has more events than fit into a response."""
     options = [("grpc.max_receive_message_length", -1)]
     async with grpc.aio.insecure_channel(serving.endpoint, options=options) as channel:
@@ -320,7 +324,7 @@ async def test_each_watch_of_a_slow_client_gets_its_events_once_and_in_order(rng
         await asyncio.wait([session])
 
 
-async def test_progress_of_all_overtakes_no_event(serving: Serving) -> None:
+async def test_stream_progress_overtakes_no_event(serving: Serving) -> None:
     """While the events of one watch and then the other are written, both receive more events. Those are not
     part of the progress.
     """
@@ -360,7 +364,7 @@ async def test_progress_of_all_overtakes_no_event(serving: Serving) -> None:
     await asyncio.gather(session, return_exceptions=True)
 
 
-async def test_a_slow_client_whose_place_is_compacted_is_told(
+async def test_a_slow_client_whose_revision_is_compacted_is_notified(
     serving: Serving, caller: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watch_service, "MAX_PENDING", 50)
@@ -409,7 +413,7 @@ async def test_requests_of_a_client_that_does_not_read_are_bounded(
     writer.transport.abort()
 
 
-def test_portions_keep_revisions_together() -> None:
+def test_batches_keep_revisions_together() -> None:
     events = tuple(changed(revision) for revision in (1, 1, 1, 2, 3, 3, 4))
     assert [[event.kv.mod_revision for event in each] for each in split_into_batches(events, 2)] == [
         [1, 1, 1],

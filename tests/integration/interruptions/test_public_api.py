@@ -61,7 +61,7 @@ def list_waiting_calls():
             yield name
 
 
-def test_each_public_coroutine_stream_and_context_manager_has_a_row():
+def test_each_public_coroutine_stream_and_context_manager_has_a_test_case():
     covered = {*" ".join(WITHOUT_ROW.values()).split(), *SERVERS}
     for row in ROWS:
         covered.update(row.names)

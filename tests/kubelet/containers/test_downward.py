@@ -19,7 +19,7 @@ from kube.kubelet.containers.downward import (
         ("hugepages-2Mi", None, "2", "0", "0"),
     ],
 )
-def test_limits(name, own, of_pod, in_variable, in_file):
+def test_the_downward_api_exposes_resource_limits(name, own, of_pod, in_variable, in_file):
     container = Container(name="c", resources=ResourceRequirements(limits={name: own} if own else {}))
     spec = PodSpec(containers=(container,), resources=ResourceRequirements(limits={name: of_pod}))
     facts, selector = (

@@ -50,7 +50,9 @@ def pod(*containers: Container) -> Pod:
         (container(limits="1m 1Mi"), LinuxContainerResources(100_000, 1000, 2, 2**20, 999), None),
     ],
 )
-def test_a_container(given: Container, expected: LinuxContainerResources, parent: str | None) -> None:
+def test_container_resources_are_converted_to_cgroup_settings(
+    given: Container, expected: LinuxContainerResources, parent: str | None
+) -> None:
     assert build_linux_container_resources(pod(given), given, 10 * GIB) == expected
     if parent is not None:
         assert cgroup_parent("/n", pod(given)) == parent

@@ -51,7 +51,7 @@ class Log:
         ({"timestamps": True, "limit_bytes": 4}, "2023"),
     ],
 )
-async def test_options(options, expected):
+async def test_log_options_select_the_lines(options, expected):
     pieces = [piece async for piece in read_log(Log(), PodLogOptions(**options), START + 10)]
     assert b"".join(pieces).decode() == expected
 

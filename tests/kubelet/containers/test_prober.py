@@ -41,7 +41,7 @@ def test_a_probe_runs_once_a_period_even_after_missed_ones():
     assert prober.due == 38.0
 
 
-def test_startup_comes_first_and_then_the_others():
+def test_the_startup_probe_runs_before_the_other_probes():
     probe = Probe(period_seconds=1, failure_threshold=1, success_threshold=1)
     container = Container(name="a", startup_probe=probe, liveness_probe=probe, readiness_probe=probe)
     probes = ContainerProbes(container, 100.0)

@@ -72,7 +72,7 @@ def test_run_as_non_root(user: int | None, uid: int | None, name: str, fault: st
     assert bool(found) is bool(fault)
 
 
-def test_a_pod_without_the_users_of_its_host_has_a_range_of_its_own() -> None:
+def test_a_pod_without_host_users_gets_its_own_id_range() -> None:
     assert build_user_namespace_options(pod()).mode is NamespaceMode.NODE
     found = build_user_namespace_options(pod(host_users=False))
     (mapping,) = found.uids

@@ -19,7 +19,7 @@ SERVICES = (
 )
 
 
-def test_the_services_of_the_namespace_and_the_master() -> None:
+def test_a_pod_gets_env_vars_for_its_namespaces_services_and_kubernetes() -> None:
     found = build_service_env_vars(SERVICES, "shop", links=True)
     assert {name: value for name, value in found.items() if name.startswith("MY_DB")} == {
         "MY_DB_SERVICE_HOST": "10.96.0.7",
@@ -34,6 +34,6 @@ def test_the_services_of_the_namespace_and_the_master() -> None:
     assert not any(name.startswith(("HEADLESS", "OTHER")) for name in found)
 
 
-def test_without_links_only_the_master() -> None:
+def test_without_service_links_only_the_kubernetes_service_has_env_vars() -> None:
     found = build_service_env_vars(SERVICES, "shop", links=False)
     assert all(name.startswith("KUBERNETES_") for name in found)

@@ -69,7 +69,7 @@ TABLE = {
 
 
 @pytest.mark.parametrize(("candidate", "usage", "expected"), TABLE.values(), ids=TABLE)
-def test_admission(candidate, usage, expected):
+def test_a_node_admits_or_rejects_a_pod(candidate, usage, expected):
     rejection = check_admission(candidate, NODE, usage)
     if expected is None:
         assert rejection is None

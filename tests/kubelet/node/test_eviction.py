@@ -68,7 +68,7 @@ def test_under_pressure_a_node_refuses_new_pods() -> None:
     assert check_node_pressure(pod("a", priority=2_000_000_000), ["DiskPressure"]) is None
 
 
-def test_pods_above_their_request_go_first_then_those_of_low_priority() -> None:
+def test_pods_above_their_request_are_evicted_first_then_those_of_low_priority() -> None:
     pods = [
         pod("modest", "200Mi"),
         pod("important", "10Mi", 100),

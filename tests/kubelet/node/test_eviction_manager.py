@@ -63,11 +63,11 @@ async def synchronized(disk, monkeypatch):
     return evicted
 
 
-async def test_pods_run_on_if_ended_ones_have_filled_the_disk(monkeypatch):
+async def test_no_pod_is_evicted_if_terminated_pods_have_filled_the_disk(monkeypatch):
     disk = Disk("s-ended")
     assert await synchronized(disk, monkeypatch) == ["images"]
     assert disk.removed == ["ended"]
 
 
-async def test_a_pod_ends_if_nothing_else_helps(monkeypatch):
+async def test_a_pod_is_evicted_if_nothing_else_frees_space(monkeypatch):
     assert await synchronized(Disk("s-alive"), monkeypatch) == ["images", "alive"]

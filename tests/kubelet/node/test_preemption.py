@@ -43,7 +43,7 @@ PODS = (
     ],
     ids=str,
 )
-def test_the_smallest_pods_that_free_enough_go(lacking, chosen):
+def test_the_smallest_pods_that_free_enough_are_preempted(lacking, chosen):
     amounts = {name: parse_quantity(Quantity(text)) for name, text in lacking.items()}
     found = select_victims(pod("new", priority=CRITICAL), PODS, amounts)
     assert sorted(each.metadata.name for each in found) == sorted(chosen)

@@ -87,7 +87,7 @@ TABLE = {
 
 
 @pytest.mark.parametrize(("pod", "status", "expected"), TABLE.values(), ids=TABLE)
-def test_actions(pod, status, expected):
+def test_container_actions_follow_from_the_pod_state(pod, status, expected):
     assert summary(compute_pod_actions(pod, status, {}, {})) == expected
 
 
@@ -108,7 +108,7 @@ def test_containers_after_a_sidecar_wait_until_it_has_started():
         ("Never", "Container a failed liveness probe"),
     ],
 )
-def test_a_failed_probe_kills(policy, message):
+def test_a_failed_probe_kills_the_container(policy, message):
     health = {"a": ContainerProbeStatus(failed="failed liveness probe")}
     actions = compute_pod_actions(spec(policy), runtime(("a", RUNNING)), health, {})
     assert [kill.message for kill in actions.kill] == [message]
@@ -142,7 +142,7 @@ STATES = st.sampled_from([CREATED, RUNNING, EXITED])
     policy=st.sampled_from(["Always", "OnFailure", "Never"]),
     states=st.dictionaries(st.sampled_from("ijab"), st.tuples(STATES, st.integers(0, 2))),
 )
-def test_nothing_starts_that_runs_and_what_is_finished_starts_nothing(policy, states):
+def test_running_containers_and_finished_pods_cause_no_start(policy, states):
     pod = spec(policy, init=("i", "j"), names=("a", "b"))
     status = runtime(*((name, *state) for name, state in states.items()))
     actions = compute_pod_actions(pod, status, {}, {})

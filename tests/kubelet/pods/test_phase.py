@@ -68,7 +68,7 @@ def phase(policy, states, *, terminal=False):
 
 
 @pytest.mark.parametrize(("policy", "states", "expected"), TABLE)
-def test_phase(policy, states, expected):
+def test_the_pod_phase_follows_from_the_container_states(policy, states, expected):
     assert phase(policy, states) == expected
 
 

@@ -61,7 +61,7 @@ def facts(*containers, ready=True, **more):
 RUNS = facts(known(ContainerState.RUNNING))
 
 
-def test_a_running_pod():
+def test_the_status_of_a_running_pod_is_computed():
     status = generate_pod_status(pod(), PodStatus(), RUNS, NOW)
     assert status.phase == "Running"
     assert status.observed_generation == 3
@@ -100,7 +100,7 @@ def test_a_condition_keeps_its_time_until_its_status_changes():
     assert container.last_state.terminated.container_id == "containerd://a0"
 
 
-def test_a_restarted_container_shows_its_last_end():
+def test_a_restarted_container_shows_its_last_termination():
     runtime = facts(known(ContainerState.RUNNING, attempt=1), known(ContainerState.EXITED, 7, attempt=0))
     [container] = generate_pod_status(pod(), PodStatus(), runtime, LATER).container_statuses
     assert container.restart_count == 1
@@ -119,7 +119,7 @@ def test_a_container_with_a_failed_probe_is_not_ready():
     )
 
 
-def test_readiness_gates_are_others_conditions():
+def test_readiness_gates_depend_on_conditions_of_other_writers():
     gated = pod(readiness_gates=(PodReadinessGate(condition_type="x.io/lb"),))
     status = generate_pod_status(gated, PodStatus(), RUNS, NOW)
     ready = find_condition(status.conditions, "Ready")
@@ -133,7 +133,7 @@ def test_readiness_gates_are_others_conditions():
 
 
 @pytest.mark.parametrize(("code", "phase"), [(0, "Succeeded"), (9, "Failed")])
-def test_a_pod_that_has_ended(code, phase):
+def test_the_status_of_a_terminated_pod_is_computed(code, phase):
     old = generate_pod_status(pod(policy="Never"), PodStatus(), RUNS, NOW)
     ended = facts(known(ContainerState.EXITED, code), ready=False, terminal=True)
     status = build_terminal_pod_status(generate_pod_status(pod(old, policy="Never"), old, ended, LATER))
@@ -178,7 +178,7 @@ def test_init_containers_hold_up_initialized():
     assert status.container_statuses[0].state.waiting.reason == "PodInitializing"
 
 
-def test_a_rejected_pod():
+def test_the_status_of_a_rejected_pod_is_computed():
     status = build_rejected_pod_status(pod(), "OutOfcpu", "too much", NOW)
     assert (status.phase, status.reason) == ("Failed", "OutOfcpu")
     assert status.message == "Pod was rejected: too much"
@@ -186,7 +186,7 @@ def test_a_rejected_pod():
 
 
 @pytest.mark.parametrize("supported", [True, False])
-def test_read_only_mounts_say_whether_that_counts_for_everything_below(supported):
+def test_read_only_mounts_report_whether_they_are_recursive(supported):
     modes = (None, "Disabled", "IfPossible", "Enabled")
     mounts = tuple(VolumeMount(name="v", read_only=True, recursive_read_only=mode) for mode in modes)
     wanted = pod(containers=(Container(name="a", image="web:1", volume_mounts=mounts),))

@@ -76,7 +76,7 @@ def test_groups_become_nodes():
         ("failures:\n- {at: 5m, probability: 2}\n", "f:2: failures[0].probability: a probability must be from 0 to 1"),
     ],
 )  # fmt: skip
-def test_mistakes_name_file_line_and_field(text, message, tmp_path, monkeypatch):
+def test_errors_name_file_line_and_field(text, message, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "f").write_text(text)
     with pytest.raises(ConfigFileError) as caught:

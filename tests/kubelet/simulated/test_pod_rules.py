@@ -75,7 +75,7 @@ def test_typed_values_become_annotations():
     ],
     ids=str,
 )
-def test_what_a_rule_selects(fits, selector):
+def test_a_rule_selects_the_expected_pods(fits, selector):
     assert bool(script(PodRule(**selector, script=SLOW))) is fits
 
 
@@ -100,7 +100,7 @@ def test_own_annotations_and_earlier_rules_count_first():
     }
 
 
-def test_mistakes_name_the_field():
+def test_errors_name_the_field():
     with pytest.raises(FieldError, match="labels: "):
         PodRule(labels="app in")
     with pytest.raises(FieldError, match="owner: web is not KIND/NAME"):

@@ -63,7 +63,7 @@ def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
     ["", "/etc/passwd", "../a", "a/../../b", "a/../b", "..a", ".", "./..data", "a" * 256, "a/" * 2049],
     ids=lambda path: path[:12],
 )
-def test_a_path_that_leads_out_or_is_too_long_is_refused(tmp_path: Path, path: str) -> None:
+def test_a_path_that_escapes_the_volume_or_is_too_long_is_rejected(tmp_path: Path, path: str) -> None:
     with pytest.raises(ValueError, match="invalid path"):
         write_files(tmp_path, {path: FileProjection(b"", 0o644)}, NOW)
     assert not list(tmp_path.iterdir())

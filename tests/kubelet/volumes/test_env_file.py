@@ -17,7 +17,7 @@ from kube.kubelet.volumes.env_file import MAX_SIZE, lookup_env_value
         (b"B='1'\n", ""),
     ],
 )
-def test_values(content: bytes, value: str) -> None:
+def test_env_file_values_are_parsed(content: bytes, value: str) -> None:
     assert lookup_env_value(content, "A") == value
 
 

@@ -159,7 +159,7 @@ def packets(world):
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_the_rules_do_what_the_services_say_after_every_change(seed) -> None:
+def test_the_rules_match_the_services_after_every_change(seed) -> None:
     world, kernel, ruleset = World(seed), Kernel({NODE_IP}), Ruleset(SETTINGS)
     kernel.run(replace_table_script(NAME, ruleset.table))
     for now in range(15):

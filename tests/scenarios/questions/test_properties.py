@@ -151,7 +151,9 @@ def check_yes(question: str, cluster: Generated, answer: SimulationAnswer, trial
 
 
 @pytest.mark.parametrize("question", QUESTIONS)
-def test_a_yes_is_true_and_a_no_never_becomes_one(question: str, tmp_path: Path) -> None:
+def test_a_positive_verdict_is_true_and_a_negative_one_never_turns_positive(
+    question: str, tmp_path: Path
+) -> None:
     outcomes = Counter[str]()
     for seed in SEEDS:
         cluster = Generated(seed)  # pytest --showlocals shows the seed of a failure

@@ -108,7 +108,7 @@ def test_single_replicas_bare_pods_and_strict_budgets_do_not_survive(tmp_path: P
     ("objects", "zones", "reason"),
     [([], (), "[no-zone]"), ([workload("huge", cpu="9")], ("a", "b"), "from the start: deployment/huge")],
 )
-def test_what_could_not_be_tried_is_no_yes(
+def test_an_untested_case_gives_no_positive_verdict(
     objects: list[Any], zones: tuple[str, ...], reason: str, tmp_path: Path
 ) -> None:
     answer = Dumped(tmp_path, workload("web", 4), *objects, zones=zones).survival()
@@ -132,7 +132,9 @@ def test_what_could_not_be_tried_is_no_yes(
     ],
     ids=["cpu", "full", "quota", "anti-affinity", "no preemption", "no scheduler"],
 )
-def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str], tmp_path: Path) -> None:
+def test_fit_counts_how_many_more_replicas_fit(
+    objects: list[Any], outcome: str, row: tuple[str, str], tmp_path: Path
+) -> None:
     dump = Dumped(tmp_path, *objects)
     answer = compute_headroom(dump.simulator, "deploy/web")
     assert (answer.outcome, answer.rows[0][2:]) == (outcome, row)
@@ -148,7 +150,9 @@ def test_how_many_more_fit(objects: list[Any], outcome: str, row: tuple[str, str
     ],
     ids=["cpu", "anti-affinity", "pods that can't move", "too few already"],
 )
-def test_how_few_nodes_suffice(objects: list[Any], outcome: str, needed: str, tmp_path: Path) -> None:
+def test_the_minimum_number_of_nodes_is_found(
+    objects: list[Any], outcome: str, needed: str, tmp_path: Path
+) -> None:
     dump = Dumped(tmp_path, *objects)
     answer = find_fewest_nodes(dump.simulator)
     assert (answer.outcome, answer.rows[0][1:]) == (outcome, ("4", needed))

@@ -94,7 +94,7 @@ def test_a_page_for_one_run_and_for_two() -> None:
     assert "calm" in other.text
 
 
-def test_nothing_is_loaded() -> None:
+def test_a_report_loads_no_external_resources() -> None:
     page = render_html_report([RESULT])
     names = {name for name, _ in Page(page).attributes}
     assert not names & {"src", "href", "xlink:href", "style", "onclick"}

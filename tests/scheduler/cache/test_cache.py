@@ -49,7 +49,7 @@ def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept
     assert cache.columns.changes_since_log_position(position + 2) == []
 
 
-def test_the_api_server_is_right_about_the_node(cache):
+def test_the_api_server_overrides_the_assumed_node_of_a_pod(cache):
     each = pod(requests={"cpu": "1"})
     cache.assume(each, cache.facts.get_scheduling_properties(each), "a")
     cache.put_pod(bound(each, "b"))

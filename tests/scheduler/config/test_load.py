@@ -233,7 +233,7 @@ MISTAKES = {
 
 
 @pytest.mark.parametrize(("source", "says"), MISTAKES.values(), ids=MISTAKES)
-def test_mistakes_are_named(source, says):
+def test_configuration_errors_are_reported(source, says):
     with pytest.raises(ConfigurationError, match=says):
         load_scheduler_config(source)
 

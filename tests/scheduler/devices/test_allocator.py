@@ -106,7 +106,7 @@ def allowed(chosen, wanted, same):
     )
 
 
-def test_claims_take_devices_in_order_until_none_is_left():
+def test_claims_take_devices_in_order_until_all_are_allocated():
     machine = Machine(resource_slice("n", device("a"), device("b"), device("c")))
     assert machine.give(device_claim("1", request())) == [[("one", "a")]]
     assert machine.give(device_claim("2", request(count=2))) == [[("one", "b"), ("one", "c")]]

@@ -144,7 +144,7 @@ class Devices:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_they_follow_every_change(seed):
+def test_cached_device_results_follow_every_change(seed):
     devices = Devices(seed)
     answered = 0
     for _ in range(60):
@@ -157,7 +157,7 @@ def test_they_follow_every_change(seed):
     assert answered > 20
 
 
-def test_only_the_changed_node_is_asked_again():
+def test_only_the_changed_node_is_evaluated_again():
     devices = Devices(2)
     for number in range(4):
         devices.pools.on_slice_changed(None, resource_slice(f"n{number}", device("gpu-0")))
@@ -212,7 +212,7 @@ def test_a_pod_costs_what_it_can_use():
         )
 
 
-def test_all_nodes_hear_of_a_faulty_pool_with_counters():
+def test_all_nodes_report_a_faulty_pool_with_counters():
     devices = Devices(2)
     everything = device_claim("all", request(count=0, allocation_mode="All"))
     counters, parts = cards(1)
@@ -248,7 +248,7 @@ def test_a_slice_that_is_reported_twice_counts_once():
     assert pools.only_node_with_access((DRIVER, "n0")) == ""
 
 
-def test_the_answer_for_a_deleted_node_is_not_that_for_the_next_one():
+def test_the_cached_result_of_a_deleted_node_is_not_used_for_the_next_one():
     """Nodes without labels share one empty mapping."""
     devices = Devices(2)
     old, new = (replace(node(name), metadata=ObjectMeta(name=name)) for name in ("old", "new"))

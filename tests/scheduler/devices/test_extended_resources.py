@@ -63,7 +63,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("init", "containers", "expected"), CASES.values(), ids=CASES)
-def test_requests(init, containers, expected):
+def test_extended_resources_become_device_requests(init, containers, expected):
     assert found(init, containers) == expected
 
 

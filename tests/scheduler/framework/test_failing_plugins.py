@@ -113,7 +113,7 @@ class Crooked:
 
 
 @pytest.mark.parametrize("score", [101, -1, 2**70, None, "9"])
-def test_a_score_that_is_none_fails_the_pod(score):
+def test_an_invalid_score_fails_the_pod(score):
     made = scheduler(Crooked(score))
     made.pod_changed(None, pod(), 0.0)
     assert isinstance(made.schedule_one(0.0), SchedulingFailureReport)
@@ -146,7 +146,7 @@ def test_a_hint_that_raises_queues_the_pod(caplog):
     assert "ZeroDivisionError" in caplog.text
 
 
-def test_a_node_that_cannot_be_taken_in_is_set_aside(caplog):
+def test_a_node_that_cannot_be_cached_is_set_aside(caplog):
     made = scheduler(Crooked(1))
     broken = node("n1", {"cpu": "4"})
     broken = replace(broken, status=replace(broken.status, allocatable={"cpu": "two", "memory": "8Gi"}))

@@ -80,7 +80,7 @@ class Quiet(OddOnly):
 
 
 @pytest.mark.parametrize(("labels", "asked"), [({}, 6 + 1), ({"a": "b"}, 6 + 6)])
-def test_a_plugin_decides_for_which_pods_its_answers_are_reused(labels, asked):
+def test_a_plugin_decides_for_which_pods_its_results_are_reused(labels, asked):
     plugin = Quiet()
     made = scheduler(plugin)
     for _ in range(2):
@@ -90,13 +90,13 @@ def test_a_plugin_decides_for_which_pods_its_answers_are_reused(labels, asked):
     assert plugin.asked == asked
 
 
-def test_its_reasons_are_told():
+def test_the_reasons_of_a_plugin_are_reported():
     made = scheduler(OddOnly(), nodes=1)
     made.pod_changed(None, pod(), 0.0)
     assert reasons(made.schedule_one(0.0)) == "0/1 nodes are available: 1 node(s) were even."
 
 
-def test_a_rejection_at_permit_takes_everything_back():
+def test_a_rejection_at_permit_unreserves_everything():
     plugin = Hold()
     made = scheduler(plugin, nodes=1)
     made.pod_changed(None, pod(), 0.0)
@@ -156,7 +156,7 @@ class Silent:
         pass
 
 
-def test_no_answer_is_success():
+def test_a_plugin_that_returns_none_succeeds():
     made = scheduler(Silent(), nodes=1)
     made.pod_changed(None, pod(), 0.0)
     assert isinstance(made.schedule_one(0.0), BindPodInstruction)
@@ -182,7 +182,7 @@ class Mistaken:
         return False
 
 
-def test_another_answer_than_a_status_is_explained():
+def test_a_result_that_is_not_a_status_is_explained():
     made = scheduler(Mistaken(), nodes=1)
     made.pod_changed(None, pod(), 0.0)
     failed = made.schedule_one(0.0)

@@ -30,7 +30,7 @@ def test_plugins_for_volumes_come_with_the_first_claim():
     assert rejected.place == "unschedulable"
 
 
-def test_answers_from_before_are_not_used_with_more_plugins():
+def test_cached_results_are_not_reused_after_plugins_are_added():
     core = Scheduler(random.Random(1))
     core.node_changed(None, node("a"), 0.0)
     core.pod_changed(None, pod("small", {"cpu": 1}, priority=0, node_name="a"), 0.0)

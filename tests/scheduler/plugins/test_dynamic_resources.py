@@ -101,11 +101,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("objects", "expected"), CASES.values(), ids=CASES)
-def test_a_pod_goes(objects, expected):
+def test_a_pod_is_placed_where_its_devices_are(objects, expected):
     assert Place(*objects).place(**uses("c")).startswith(expected)
 
 
-def test_a_device_is_given_away_once():
+def test_a_device_is_allocated_once():
     place = Place(device_class(), GPU, CLAIM, device_claim("d", request()))
     assert place.place(**uses("c")) == "b"
     assert place.place(**uses("d")) == "2 cannot allocate all claims. still not schedulable"
@@ -149,7 +149,7 @@ def test_nodes_with_the_first_alternative_are_better():
     assert [place.place(**uses("c0")), place.place(**uses("c1"))] == ["b", "a"]
 
 
-def test_pods_without_claims_don_t_need_the_plugin():
+def test_pods_without_claims_do_not_need_the_plugin():
     place = Place()
     place.place()
     names = {plugin.name for plugin in place.core.cycles["default-scheduler"].framework.plugins}

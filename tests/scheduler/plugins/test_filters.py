@@ -120,7 +120,7 @@ ACCEPTED = {
 
 
 @pytest.mark.parametrize(("nodes", "wanted"), ACCEPTED.values(), ids=ACCEPTED)
-def test_the_pod_goes_to_n(nodes, wanted):
+def test_a_fitting_pod_passes_the_filters(nodes, wanted):
     assert decide(nodes, wanted) == "n"
 
 

@@ -136,7 +136,7 @@ RULES = {
 
 
 @pytest.mark.parametrize(("placed", "new", "judged"), RULES.values(), ids=RULES)
-def test_where_a_pod_fits_beside_one_that_is_placed_on_a1(placed, new, judged):
+def test_affinity_to_a_placed_pod_selects_the_fitting_nodes(placed, new, judged):
     found = cluster()
     found.place(placed, "a1")
     assert found.judged(new, "InterPodAffinity") == judged

@@ -67,7 +67,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("plugin", "requests", "there", "score"), CASES.values(), ids=CASES)
-def test_scores(plugin, requests, there, score):
+def test_score_plugins_give_the_expected_scores(plugin, requests, there, score):
     cache = Cache()
     cache.put_node(node("n", NODE))
     if there:
@@ -104,7 +104,7 @@ def test_a_row_and_all_rows_agree(strategy):
     ("holders", "nodes", "size_mb", "containers", "score"),
     [(1, 1, 1000, 1, 100), (1, 2, 1000, 1, 48), (1, 1, 23, 1, 0), (0, 1, 1000, 1, 0), (1, 1, 500, 2, 49)],
 )
-def test_images(holders, nodes, size_mb, containers, score):
+def test_image_locality_prefers_nodes_with_the_image(holders, nodes, size_mb, containers, score):
     cache = Cache()
     for i in range(nodes):
         cache.put_node(node(f"n{i}", images={"app:latest": size_mb * 2**20} if i < holders else {}))
@@ -124,7 +124,7 @@ def test_images(holders, nodes, size_mb, containers, score):
         ([1, 3], False, [33, 100]),
     ],
 )
-def test_normalized(scores, reverse, normalized):
+def test_scores_are_normalized(scores, reverse, normalized):
     assert default_normalize_score(np.array(scores), reverse=reverse).tolist() == normalized
 
 

@@ -79,11 +79,11 @@ CHOICES = {
 
 
 @pytest.mark.parametrize(("objects", "where", "victims"), CHOICES.values(), ids=CHOICES)
-def test_pods_go(objects, where, victims):
+def test_preemption_chooses_the_expected_victims(objects, where, victims):
     assert preempts(scheduler(*objects))[:2] == (where, victims)
 
 
-def test_nothing_goes_in_vain():
+def test_no_pod_is_preempted_in_vain():
     full = [on("a", "x", 4, 10), on("b", "y", 4, 50)]
     why = "0/2 nodes are available: 2 {}."
     assert preempts(scheduler(*full)) == (
@@ -118,7 +118,7 @@ def test_a_pod_waits_for_its_room_unless_the_node_no_longer_fits():
     assert made.schedule_one(0.0).nominated == "b"
 
 
-def test_the_room_is_kept_for_the_pod():
+def test_freed_resources_are_reserved_for_the_nominated_pod():
     victim = on("a", "x", 4)
     made = scheduler(victim, on("b", "y", 4, 50))
     made.pod_changed(None, pod("new", {"cpu": 3}, priority=10), 0.0)

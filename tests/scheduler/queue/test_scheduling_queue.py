@@ -102,7 +102,7 @@ def test_a_gated_pod_moves_only_when_its_gates_are_gone(queue):
     assert drain(queue, 1.0) == ["gated"]
 
 
-def test_a_gated_pod_hears_the_events_of_its_gate():
+def test_a_gated_pod_is_requeued_by_the_events_of_its_gate():
     doors = {"open": False}
     hints = {"Door": (ClusterEventWithHint(NODE_ADD),), "Other": (ClusterEventWithHint(ASSIGNED_POD_DELETE),)}
     queue = SchedulingQueue(

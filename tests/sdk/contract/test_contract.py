@@ -78,7 +78,7 @@ async def outcomes(tmp_path_factory):
         yield run
 
 
-def test_each_public_method_and_option_has_a_row():
+def test_each_public_method_and_option_has_a_test_case():
     assert ROWS.keys() == METHODS.keys()
     assert [
         f"{name}({option})"

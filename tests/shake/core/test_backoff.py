@@ -28,5 +28,5 @@ def test_an_error_counts_if_it_names_the_object(line: str, error: str | None) ->
 
 
 @pytest.mark.parametrize(("failures", "recent", "is_failing"), [(5, 1, True), (4, 4, False), (50, 0, False)])
-def test_it_must_recur_and_follow_the_last_write(failures: int, recent: int, is_failing: bool) -> None:
+def test_an_error_must_recur_and_follow_the_last_write(failures: int, recent: int, is_failing: bool) -> None:
     assert bool(find_failing_reconciles([SHOP], CONSOLE * failures, CONSOLE * recent)) is is_failing

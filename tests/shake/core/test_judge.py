@@ -87,7 +87,7 @@ def test_a_random_value_must_be_there() -> None:
     ]
 
 
-def test_the_items_of_a_list_are_told_apart_by_their_type() -> None:
+def test_the_items_of_a_list_are_distinguished_by_their_type() -> None:
     def conditions(ready: bool) -> RecordedRun:
         return run(thing(conditions=[{"type": "Ready", "is": ready}, {"type": "Failed", "is": not ready}]))
 

@@ -166,6 +166,6 @@ def test_an_operator_may_crash_five_times_after_the_fault() -> None:
         ({"changes": 10**6}, "never-settles"),
     ],
 )
-def test_failures(seen: dict[str, Any], failure: str) -> None:
+def test_failed_runs_are_classified(seen: dict[str, Any], failure: str) -> None:
     with pytest.raises(RunFailedError, match=failure):
         wait(in_test()[0], **seen)

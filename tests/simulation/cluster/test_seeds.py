@@ -50,7 +50,7 @@ FLOORS = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("first", range(1, SEEDS + 1, SIZE))
-def test_the_cluster_keeps_its_promises(first: int) -> None:
+def test_the_cluster_keeps_its_invariants(first: int) -> None:
     with Elsewhere(0, "cluster") as one, Elsewhere(first, "cluster") as other:
         result = run_twice(range(first, first + SIZE), one, other, every=EVERY)
     assert not result.failures, "\n".join(failure.words for failure in result.failures)

@@ -114,7 +114,7 @@ SCRIPTS = {
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_the_wait_for_an_idle_server(play, name):
+def test_the_wait_for_an_idle_server_is_measured(play, name):
     script, expected = SCRIPTS[name]
     assert play(script) == expected
 

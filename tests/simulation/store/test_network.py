@@ -53,7 +53,7 @@ class Hostile:
 
 
 @simulated
-async def test_a_calm_network_delivers_everything() -> None:
+async def test_a_fault_free_network_delivers_everything() -> None:
     assert sorted(await Hostile().send(100)) == list(range(100))
 
 

@@ -18,7 +18,7 @@ from tests.etcd.administrator import Administrator
 from tests.store.contract.conftest import World
 
 
-async def test_status(world: World) -> None:
+async def test_status_reports_the_state_of_the_store(world: World) -> None:
     store = world.store
     revision = (await store.put(world(b"k"), b"x")).revision
     async with asyncio.timeout(60):
@@ -38,7 +38,7 @@ async def test_status(world: World) -> None:
     assert store.raft_term > 0
 
 
-async def test_members(world: World) -> None:
+async def test_members_are_listed(world: World) -> None:
     members = await world.store.members()
     assert len(members) in {1, 3}
     assert [member.id for member in members] == sorted({member.id for member in members})
@@ -79,7 +79,7 @@ async def test_the_hash_covers_the_readable_revisions(world: World) -> None:
             known = await hash_at(world, first + 2)
 
 
-async def test_without_space_only_deletions_are_taken(world: World) -> None:
+async def test_without_space_only_deletions_are_accepted(world: World) -> None:
     store = world.store
     await store.put(world(b"a"), b"1")
     await store.put(world(b"b"), b"1")

@@ -332,7 +332,7 @@ class Run:
 @pytest.mark.parametrize("oracle", [*sample([DISTRO], of=[DEBIAN, DISTRO]), "kube store serve"])
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.lists(steps, min_size=5, max_size=25))
-async def test_the_store_answers_as_etcd_does(servers: Servers, oracle: str, sequence: list[Any]) -> None:
+async def test_the_store_responds_as_etcd_does(servers: Servers, oracle: str, sequence: list[Any]) -> None:
     first_lease = next(EXAMPLES) * 10 + 5_000_000
     async with STORES["memory"](servers) as ours, STORES[oracle](servers) as real:
         runs = []

@@ -68,7 +68,7 @@ async def test_a_lease_without_keys_leaves_no_revision(world: World) -> None:
     assert await store.current_revision() == start
 
 
-async def test_refused_requests(world: World) -> None:
+async def test_invalid_lease_requests_are_rejected(world: World) -> None:
     store = world.store
     lease = await store.grant(60, world.lease())
     gone = world.lease()

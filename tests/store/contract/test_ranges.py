@@ -74,7 +74,7 @@ RANGES: list[Any] = [
 
 
 @pytest.mark.parametrize(("range_", "flags", "keys", "found", "more"), RANGES)
-async def test_range(
+async def test_a_range_returns_the_expected_keys(
     world: World, range_: tuple[bytes, bytes | None], flags: dict[str, Any], keys: str, found: int, more: bool
 ) -> None:
     start = await fill(world)
@@ -194,7 +194,7 @@ async def test_compaction_removes_only_old_revisions(world: World) -> None:
     assert short(world, (await store.range(*world.all)).kvs) == "abc"
 
 
-async def test_the_future_cannot_be_read(world: World) -> None:
+async def test_a_future_revision_cannot_be_read(world: World) -> None:
     revision = await world.store.current_revision()
     for future in (revision + 1, (1 << 63) - 1, (1 << 64) - 1):
         with pytest.raises(FutureRevisionError) as refused:
@@ -202,7 +202,7 @@ async def test_the_future_cannot_be_read(world: World) -> None:
         assert refused.value.revision == future
 
 
-async def test_a_key_is_not_empty(world: World) -> None:
+async def test_an_empty_key_is_rejected(world: World) -> None:
     store = world.store
     for request in (
         store.range(b""),

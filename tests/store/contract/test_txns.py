@@ -60,7 +60,7 @@ async def succeeds(world: World, *compares: Compare) -> bool:
 
 
 @pytest.mark.parametrize(("target", "result", "operand", "holds"), COMPARES)
-async def test_compare(
+async def test_a_txn_evaluates_its_comparisons(
     world: World, target: CompareTarget, result: CompareResult, operand: int | bytes, holds: bool
 ) -> None:
     for value in (b"x", b"m"):
@@ -284,7 +284,7 @@ async def test_a_read_of_a_compacted_revision_fails_the_txn(world: World) -> Non
     assert (await store.range(world(b"l"))).count == 0
 
 
-async def test_the_limit_of_operations(world: World) -> None:
+async def test_the_number_of_operations_in_a_txn_is_limited(world: World) -> None:
     start = await world.store.current_revision()
     puts = tuple(Put(world(b"%d" % number), b"") for number in range(MAX_TXN_OPS))
     assert (await world.store.txn(Txn((), puts))).revision == start + 1
@@ -338,7 +338,7 @@ async def test_create_if_absent_as_a_txn(world: World) -> None:
     assert not (await world.store.txn(txn)).succeeded
 
 
-async def test_a_request_has_a_largest_size(world: World) -> None:
+async def test_the_size_of_a_request_is_limited(world: World) -> None:
     store = world.store
     half = b"x" * (MAX_REQUEST_BYTES // 2)
     await store.put(world(b"fits"), half)

@@ -85,7 +85,7 @@ async def test_old_events_come_first_and_new_ones_follow(world: World) -> None:
     stream.cancel()
 
 
-async def test_from_the_middle_of_history(world: World) -> None:
+async def test_a_watch_starts_in_the_middle_of_history(world: World) -> None:
     start = await write(world)
     stream = await world.store.watch(*world.all, start + 4)
     assert brief(world, await until_revision(stream, start + 7)) == ALL[3:]
@@ -128,7 +128,7 @@ async def test_a_watch_sees_its_range(
 
 
 @pytest.mark.parametrize("live", [True, False], ids=["live", "history"])
-async def test_filters(world: World, live: bool) -> None:
+async def test_watch_filters_drop_event_types(world: World, live: bool) -> None:
     now = await world.store.current_revision()
     wanted = {
         (WatchFilter.NODELETE,): [each for each in ALL if each[1] != "deleted"],
@@ -146,7 +146,7 @@ async def test_filters(world: World, live: bool) -> None:
 
 
 @pytest.mark.parametrize("live", [True, False], ids=["live", "history"])
-async def test_previous_values(world: World, live: bool) -> None:
+async def test_a_watch_can_include_previous_values(world: World, live: bool) -> None:
     now = await world.store.current_revision()
     if not live:
         await write(world)
@@ -220,7 +220,7 @@ async def test_a_sink_gets_everything_in_order(world: World) -> None:
     assert batches[-1].revision == now + 7
 
 
-async def test_progress_tells_the_revision_of_a_quiet_watch(world: World) -> None:
+async def test_progress_reports_the_revision_of_a_quiet_watch(world: World) -> None:
     """A client that has read a revision can wait until its watch is complete up to that revision."""
     stream = await world.store.watch(*world.all)
     for number in range(5):

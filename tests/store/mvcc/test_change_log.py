@@ -26,7 +26,7 @@ STEPS = st.lists(
 
 @given(STEPS)
 @settings(max_examples=200, deadline=None)
-def test_it_is_a_list_whose_positions_outlive_what_is_dropped(steps: list) -> None:
+def test_log_positions_stay_valid_after_old_items_are_dropped(steps: list) -> None:
     log = ChangeLog()
     every: list[KeyValue] = []
     dropped = revision = 0

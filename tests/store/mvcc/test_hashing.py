@@ -130,7 +130,7 @@ def test_a_key_that_is_missing_from_the_current_ones_is_found_once_its_history_i
     assert hash_kv(store) != wanted
 
 
-def test_portions_are_bounded_by_the_bytes_of_their_values() -> None:
+def test_chunks_are_bounded_by_the_bytes_of_their_values() -> None:
     store = filled([[(b"k%d" % number, bytes(4_000))] for number in range(100)])
     assert in_steps(store, 0, 20_000)[1] >= 20
     store.compact(store.revision)

@@ -398,7 +398,7 @@ def crowd(world: World, size: int) -> list[Recorder]:
     return recorders
 
 
-def test_many_watches_are_served_in_portions_and_urgent_ones_immediately() -> None:
+def test_many_watches_are_served_in_batches_and_urgent_ones_immediately() -> None:
     world = World()
     recorders = crowd(world, 200)
     at_once = Recorder()

@@ -41,7 +41,7 @@ def change(text: str) -> ConfChange:
         pytest.param(ConfState((1, 2)), "r2 v2", ConfState((1, 2)), id="the last word counts"),
     ],
 )
-def test_changes(before: ConfState, text: str, after: ConfState) -> None:
+def test_configuration_changes_are_applied(before: ConfState, text: str, after: ConfState) -> None:
     assert compute_new_conf(before, change(text)) == after
 
 

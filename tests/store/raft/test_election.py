@@ -195,7 +195,7 @@ def test_a_leader_with_answers_from_a_majority_stays(network: Make) -> None:
     assert net.leaders() == [1]
 
 
-def test_a_refusal_tells_a_deposed_leader_the_newer_term(network: Make) -> None:
+def test_a_rejection_reports_the_newer_term_to_a_deposed_leader(network: Make) -> None:
     net = network(3, check_quorum=False)
     net.elect(1)
     net.isolate(1)
@@ -263,7 +263,7 @@ def test_every_member_becomes_a_follower_at_a_newer_term(network: Make, role: Ro
     assert (net.role(1), net.nodes[1].raft.term) == (Role.FOLLOWER, 5)
 
 
-def test_a_message_of_an_older_term_changes_nothing_but_tells_an_old_leader(network: Make) -> None:
+def test_a_message_of_an_older_term_changes_nothing_but_notifies_an_old_leader(network: Make) -> None:
     net = network(3)
     net.seed(1, [3], term=3)
     net.nodes[1].step(AppendEntries(1, 2, 2, 0, 0, (), 0))

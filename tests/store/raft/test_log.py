@@ -36,7 +36,7 @@ def log_with(*terms: int, compacted: int = 0) -> RaftLog:
         pytest.param(2, 3, False, id="shorter"),
     ],
 )
-def test_up_to_date(index: int, term: int, up_to_date: bool) -> None:
+def test_is_up_to_date_compares_term_and_index(index: int, term: int, up_to_date: bool) -> None:
     """Raft §5.4.1."""
     assert log_with(1, 2, 3).is_up_to_date(index, term) is up_to_date
 
@@ -54,7 +54,9 @@ def test_up_to_date(index: int, term: int, up_to_date: bool) -> None:
         pytest.param(1, 1, [2, 4, 4, 4], True, [1, 2, 4, 4, 4], id="a conflict further on"),
     ],
 )
-def test_append(prev_index: int, prev_term: int, new: list[int], accepted: bool, terms: list[int]) -> None:
+def test_append_adds_and_replaces_entries(
+    prev_index: int, prev_term: int, new: list[int], accepted: bool, terms: list[int]
+) -> None:
     """Raft figure 2, AppendEntries, receiver 2 to 4."""
     log = log_with(1, 2, 3)
     assert log.maybe_append(prev_index, prev_term, entries(*new, start=prev_index + 1)) is accepted
@@ -84,7 +86,9 @@ def test_an_entry_that_the_log_lacks_cannot_be_committed() -> None:
         pytest.param(6, 0, (0, 0), id="nothing matches"),
     ],
 )
-def test_where_a_refused_append_may_match(index: int, term: int, found: tuple[int, int]) -> None:
+def test_a_rejected_append_gives_a_hint_where_the_logs_may_match(
+    index: int, term: int, found: tuple[int, int]
+) -> None:
     assert log_with(1, 2, 2, 4, 4, 5).find_conflict_by_term(index, term) == found
 
 
@@ -110,7 +114,9 @@ def test_a_compacted_entry_and_a_missing_one_raise_different_errors() -> None:
         pytest.param(6, 100, 100, 0, id="none there"),
     ],
 )
-def test_portions(low: int, max_entries: int, max_size: int, count: int) -> None:
+def test_entries_are_returned_in_limited_batches(
+    low: int, max_entries: int, max_size: int, count: int
+) -> None:
     assert len(log_with(1, 1, 1, 1, 1).entries_from(low, max_entries, max_size)) == count
 
 

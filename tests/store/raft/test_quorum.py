@@ -33,5 +33,5 @@ def test_committed_is_the_highest_index_that_more_than_half_have(size: int, data
         pytest.param(5, {1: True, 9: True, 8: True}, VoteResult.PENDING, id="strangers do not count"),
     ],
 )
-def test_votes(size: int, votes: dict[int, bool], result: VoteResult) -> None:
+def test_votes_are_tallied(size: int, votes: dict[int, bool], result: VoteResult) -> None:
     assert MajorityConfig(tuple(range(1, size + 1))).vote_result(votes) is result

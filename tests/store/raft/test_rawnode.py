@@ -139,7 +139,7 @@ def test_there_is_a_ready_exactly_when_has_ready_says_so(network: Make) -> None:
                 node.advance()
 
 
-def test_status(network: Make) -> None:
+def test_status_reports_the_state_of_the_node(network: Make) -> None:
     net = network(3)
     net.elect(1)
     net.nodes[1].propose([("abc", 3)])

@@ -129,7 +129,9 @@ FIGURE_7 = {
 
 @pytest.mark.parametrize("terms", FIGURE_7.values(), ids=FIGURE_7)
 @pytest.mark.parametrize("max_entries", [1, 1024])
-def test_a_leader_brings_followers_logs_into_line(network: Make, terms: list[int], max_entries: int) -> None:
+def test_a_leader_repairs_the_logs_of_its_followers(
+    network: Make, terms: list[int], max_entries: int
+) -> None:
     """§5.3, figure 7."""
     net = network(3, max_entries_per_message=max_entries)
     leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]
@@ -386,7 +388,7 @@ def test_reads_that_wait_are_bounded(network: Make) -> None:
 # ---- the interface
 
 
-def test_committed_entries_come_in_portions(network: Make) -> None:
+def test_committed_entries_come_in_batches(network: Make) -> None:
     net = network(1, max_entries_per_ready=2)
     net.elect(1)
     net.nodes[1].propose([(number, 1) for number in range(5)])

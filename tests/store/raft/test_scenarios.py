@@ -15,7 +15,7 @@ REWRITE = bool(os.environ.get("REWRITE"))
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_scenario(path: Path) -> None:
+def test_a_scenario_prints_its_recorded_output(path: Path) -> None:
     text = path.read_text()
     played = play(text)
     if REWRITE:

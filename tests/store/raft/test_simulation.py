@@ -25,7 +25,7 @@ OFTEN = (
 
 
 @pytest.mark.long
-def test_raft_keeps_its_promises_on_a_hostile_network() -> None:
+def test_raft_keeps_its_invariants_on_a_hostile_network() -> None:
     total: Counter[str] = Counter()
     for seed in range(FIRST, FIRST + SEEDS):
         simulation = Simulation(seed)

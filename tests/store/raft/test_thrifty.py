@@ -103,7 +103,7 @@ def test_leadership_can_be_transferred_to_a_member_that_is_behind(network: Make)
     assert net.data(3) == ["a"]
 
 
-def test_followers_are_told_several_commits_at_a_time(network: Make) -> None:
+def test_followers_are_notified_of_several_commits_at_a_time(network: Make) -> None:
     net = lead(network, 3, thrifty=4)
     began = net.nodes[1].raft.log.committed
     lags = []
@@ -115,7 +115,7 @@ def test_followers_are_told_several_commits_at_a_time(network: Make) -> None:
     assert lags.count(1) == 3, "every fourth append tells of all before it"
 
 
-def test_a_heartbeat_tells_of_every_commit(network: Make) -> None:
+def test_a_heartbeat_reports_every_commit(network: Make) -> None:
     net = lead(network, 3, thrifty=100)
     for each in "abc":
         net.propose(1, each)
@@ -124,7 +124,7 @@ def test_a_heartbeat_tells_of_every_commit(network: Make) -> None:
     assert [net.data(voter) for voter in net.voters] == [["a", "b", "c"]] * 3
 
 
-def test_a_new_leader_tells_the_commit_index_again(network: Make) -> None:
+def test_a_new_leader_sends_the_commit_index_again(network: Make) -> None:
     net = lead(network, 3, thrifty=4)
     for _ in range(9):
         net.propose(1, "x")

@@ -34,7 +34,7 @@ def test_any_flipped_byte_is_refused(tmp_path: Path, flip: int) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 40, -1])
-def test_a_part_of_it_is_refused(tmp_path: Path, size: int) -> None:
+def test_a_truncated_file_is_rejected(tmp_path: Path, size: int) -> None:
     open_store(tmp_path, 1, random.Random(1)).close()
     file = tmp_path / STORE_FILE
     file.write_bytes(file.read_bytes()[:size])

@@ -100,7 +100,7 @@ def assert_prefix(writer: Writer, storage: WalStorage) -> None:
 
 @given(st.integers(0, 2**32), st.integers(0, 30))
 @settings(max_examples=80, deadline=None)
-def test_what_was_synced_is_there_after_a_clean_end(seed: int, steps: int) -> None:
+def test_synced_data_survives_a_clean_shutdown(seed: int, steps: int) -> None:
     disk = MemoryDisk()
     writer = Writer(disk, seed)
     writer.work(steps)
@@ -113,7 +113,7 @@ def test_what_was_synced_is_there_after_a_clean_end(seed: int, steps: int) -> No
 
 @given(st.integers(0, 2**32), st.integers(0, 25), st.integers(0, 3))
 @settings(max_examples=300, deadline=None)
-def test_after_the_power_goes_all_that_was_synced_is_there(seed: int, steps: int, unsynced: int) -> None:
+def test_synced_data_survives_a_power_failure(seed: int, steps: int, unsynced: int) -> None:
     """And it is never taken for damage, whichever sectors of the rest have come to the disk."""
     disk = MemoryDisk()
     writer = Writer(disk, seed)

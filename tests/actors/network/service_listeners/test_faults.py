@@ -180,7 +180,7 @@ async def test_a_fault_is_refused_on_real_nodes():
             cluster.faults.partition("test")
 
 
-def test_a_blocking_server_has_the_faults():
+def test_faults_apply_to_a_blocking_server():
     with KubeServer(programs={"web": greet_and_echo}, manifests=[build_service(), build_pod()]) as server:
         server.client.wait_for("pod/web")
         with (

@@ -31,7 +31,9 @@ spec:
 """
 
 
-async def test_resources_debuggers_and_last_words(cluster: Cluster, image: str) -> None:
+async def test_resize_ephemeral_containers_and_termination_messages_work(
+    cluster: Cluster, image: str
+) -> None:
     client = cluster.client
     handlers = {each.name: each for each in (await client.get(Node, "node-0")).status.runtime_handlers}
     assert handlers.keys() > {""}

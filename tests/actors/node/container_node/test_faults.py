@@ -43,7 +43,7 @@ spec:
 """
 
 
-async def test_a_fault_is_reported_and_others_work(cluster: Cluster, image: str) -> None:
+async def test_a_failing_pod_is_reported_and_other_pods_keep_working(cluster: Cluster, image: str) -> None:
     client = cluster.client
     await client.create_from_manifest(POD.format(image=image))
     seen: dict[str, str] = {}

@@ -22,7 +22,9 @@ def mounts_of_host() -> str:
     return Path("/proc/self/mounts").read_text()
 
 
-async def test_mounts_reach_those_who_ask_for_them(cluster: Cluster, image: str, tmp_path: Path) -> None:
+async def test_mounts_propagate_to_containers_that_request_it(
+    cluster: Cluster, image: str, tmp_path: Path
+) -> None:
     for name in ("node", "pod"):
         (tmp_path / name).mkdir()
     containers = [
@@ -62,7 +64,7 @@ async def test_mounts_reach_those_who_ask_for_them(cluster: Cluster, image: str,
     await machine.run("umount", str(tmp_path / "node"), str(tmp_path / "pod"))
 
 
-async def test_a_part_of_a_volume_does_not_lead_out_of_it(cluster: Cluster, tmp_path: Path) -> None:
+async def test_a_sub_path_cannot_escape_its_volume(cluster: Cluster, tmp_path: Path) -> None:
     node = cluster.nodes["node-0"]
     assert isinstance(node, ContainerNode)
     run, volume = node.machine.machine.run, Path("/run/volume")  # this process has another /run

@@ -31,7 +31,7 @@ spec:
 """
 
 
-async def test_containers_run_on(
+async def test_containers_keep_running_across_a_restart(
     image: str, images: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBE_IMAGE_DIR", str(images))

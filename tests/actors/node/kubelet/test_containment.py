@@ -126,7 +126,7 @@ async def test_a_pod_whose_admission_fails_leaves_nothing_and_is_admitted_later(
     assert len(again.runtime) == 1
 
 
-async def test_wrong_records_are_found(world):
+async def test_the_consistency_check_finds_wrong_kubelet_records(world):
     node = world.node()
     await node.start(world.system)
     one_cpu = ResourceRequirements(requests={"cpu": "1"})

@@ -68,7 +68,7 @@ async def test_a_pull_without_delay_has_no_status_of_its_own(world):
 
 
 @pytest.mark.long
-async def test_a_thousand_pods_run_and_go(world):
+async def test_a_thousand_pods_start_and_are_deleted(world):
     await world.node(capacity={"pods": "2000"}).start(world.system)
     for number in range(1000):
         await world.create(f"web-{number}")
@@ -106,7 +106,7 @@ async def test_a_deleted_pod_is_killed_with_events_and_removed(world):
     assert len(node.runtime) == 0
 
 
-async def test_a_container_may_take_its_time_to_stop_and_a_shorter_grace_hastens_it(world):
+async def test_a_shorter_grace_period_speeds_up_a_slow_container_stop(world):
     await world.node().start(world.system)
     await world.create("web", annotations={"stop-delay": "20s", "stop-exit-code": "0"})
     await world.running("web")
@@ -258,7 +258,7 @@ async def test_init_containers_run_one_after_the_other(world):
     await world.running("web")
 
 
-async def test_an_init_container_that_fails_for_good_fails_the_pod(world):
+async def test_an_init_container_that_fails_permanently_fails_the_pod(world):
     await world.node().start(world.system)
     await world.create(
         "web",
@@ -282,7 +282,7 @@ async def test_sidecars_outlive_the_others_and_end_with_them(world):
     assert ("Killing", "Stopping container proxy") in await world.events("job")
 
 
-async def test_a_start_may_take_time(world):
+async def test_a_container_start_can_be_delayed(world):
     await world.node().start(world.system)
     await world.create("web", annotations={"start-delay": "3s"})
     pod = await world.until("web", lambda pod: bool(pod.status.container_statuses))
@@ -293,7 +293,7 @@ async def test_a_start_may_take_time(world):
     await world.running("web")
 
 
-async def test_an_image_may_take_time(world):
+async def test_an_image_pull_can_be_delayed(world):
     await world.node().start(world.system)
     await world.create("web", annotations={"image-pull-delay": "2.5s"})
     await world.until("web", lambda pod: bool(pod.status.container_statuses))
@@ -332,7 +332,7 @@ async def test_an_image_that_cannot_be_pulled_is_tried_again_with_back_off(world
     ]  # fmt: skip
 
 
-async def test_readiness_without_a_probe_is_the_annotations(world):
+async def test_readiness_without_a_probe_follows_the_annotation(world):
     await world.node().start(world.system)
     await world.create("web", annotations={"readiness-delay": "4s"})
     pod = await world.running("web")
@@ -376,7 +376,7 @@ async def test_a_container_that_is_being_stopped_can_say_that_it_is_no_longer_re
     assert (await world.pod("web")).status.container_statuses[0].restart_count == 0
 
 
-async def test_a_pod_has_its_last_phase_only_when_its_containers_have_ended(world):
+async def test_a_pod_gets_its_terminal_phase_only_when_its_containers_have_ended(world):
     """Also if their readiness changes meanwhile. Its resources count as free from that phase on."""
     await world.node().start(world.system)
     probe = Probe(exec=CHECK, period_seconds=1, failure_threshold=1)
@@ -411,7 +411,7 @@ async def test_a_failed_liveness_probe_restarts_the_container(world):
     assert "Unhealthy" in [event[0] for event in events]
 
 
-async def test_the_others_wait_for_a_startup_probe(world):
+async def test_other_probes_wait_for_the_startup_probe(world):
     await world.node().start(world.system)
     probe = Probe(exec=CHECK, period_seconds=1, failure_threshold=10)
     await world.create(
@@ -529,7 +529,7 @@ async def test_an_unknown_annotation_is_an_error_that_the_user_sees(world):
     assert ("Failed", f"Error: {waiting.message}") in await world.events("web")
 
 
-async def test_a_deletion_that_only_the_answer_to_a_write_reports_is_noticed(world, monkeypatch):
+async def test_a_deletion_that_only_a_write_response_reports_is_noticed(world, monkeypatch):
     """The watch was broken and has listed again, so that it does not report the deletion to the worker."""
     node = world.node()
     await node.start(world.system)

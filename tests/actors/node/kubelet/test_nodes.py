@@ -77,7 +77,7 @@ async def test_the_status_is_written_when_it_changes_and_every_five_minutes(worl
     assert to_seconds(ready.last_heartbeat_time) - to_seconds(ready.last_transition_time) >= 290
 
 
-async def test_a_condition_that_somebody_else_set_is_corrected_at_the_next_beat(world):
+async def test_a_condition_set_by_another_writer_is_corrected_at_the_next_heartbeat(world):
     await world.node().start(world.system)
     patch = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     await world.client.patch(Node, "node-0", patch, subresource="status")
@@ -154,7 +154,7 @@ async def test_without_a_pod_cidr_the_node_is_not_ready_until_it_gets_one(world)
     assert is_node_ready(await world.get_node())
 
 
-async def test_it_takes_over_a_node_of_its_name(world):
+async def test_a_kubelet_adopts_an_existing_node_with_its_name(world):
     await world.client.create(Node(metadata=ObjectMeta(name="node-0", labels={"mine": "yes"})))
     await world.node().start(world.system)
     node = await world.get_node()
@@ -163,7 +163,7 @@ async def test_it_takes_over_a_node_of_its_name(world):
     assert node.metadata.labels["kubernetes.io/hostname"] == "node-0"
 
 
-async def test_a_killed_node_falls_silent_and_leaves_its_pods_as_they_were(world):
+async def test_a_killed_node_stops_its_heartbeats_and_leaves_its_pods_unchanged(world):
     node = world.node()
     await node.start(world.system)
     await world.create("web")
@@ -197,7 +197,7 @@ async def test_a_returning_machine_completes_the_pending_deletions(world):
     assert pod.status.container_statuses[0].state.running is not None
 
 
-async def test_many_nodes_each_run_their_own(world):
+async def test_each_of_many_nodes_runs_its_own_pods(world):
     nodes = [world.node(f"node-{number}") for number in range(20)]
     for node in nodes:
         await node.start(world.system)

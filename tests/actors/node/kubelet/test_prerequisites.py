@@ -91,7 +91,7 @@ SECRET_WITH_KEY = Secret(metadata=CONFIG, data={"k": b"v"})
     ],
     ids=["configMapKeyRef", "secretKeyRef", "configMapRef", "secretRef"],
 )
-async def test_a_variable_whose_source_is_missing(world, container, message, missing):
+async def test_an_env_var_with_a_missing_source_blocks_the_container(world, container, message, missing):
     node = world.node()
     await node.start(world.system)
     await world.create("web", container)
@@ -118,7 +118,7 @@ async def test_a_variable_whose_source_is_missing(world, container, message, mis
     ],
     ids=["ConfigMap", "Secret"],
 )
-async def test_a_variable_whose_key_is_missing(world, container, without, message):
+async def test_an_env_var_with_a_missing_key_blocks_the_container(world, container, without, message):
     await world.node().start(world.system)
     await world.client.create(without)
     await world.create("web", container)
@@ -174,7 +174,7 @@ BOTH = ProjectedVolumeSource(
     ],
     ids=["configMap", "secret", "persistentVolumeClaim"],
 )
-async def test_a_volume_whose_source_is_missing(world, source, message, missing):
+async def test_a_volume_with_a_missing_source_blocks_the_pod(world, source, message, missing):
     await world.node().start(world.system)
     container, volumes = mounted(**source)
     await world.create("web", container, volumes=volumes)
@@ -247,7 +247,7 @@ async def test_optional_and_unused_volumes_may_lack_their_source(world):
         ({"run_as_non_root": True}, {}, True),
     ],
 )
-async def test_root_is_refused_where_it_must_not_be(world, of_pod, of_container, starts):
+async def test_run_as_non_root_rejects_a_root_container(world, of_pod, of_container, starts):
     await world.node().start(world.system)
     container = Container(name="web", image="web:1", security_context=SecurityContext(**of_container))
     created = await world.create("web", container, security_context=PodSecurityContext(**of_pod))
@@ -261,7 +261,7 @@ async def test_root_is_refused_where_it_must_not_be(world, of_pod, of_container,
     )
 
 
-async def test_an_absent_image_is_not_pulled_where_that_is_forbidden(world):
+async def test_pull_policy_never_does_not_pull_an_absent_image(world):
     await world.node().start(world.system)
     container = Container(name="web", image="web:1", image_pull_policy="Never")
     await world.create("web", container, annotations={"image-pull-delay": "1s"})
@@ -283,7 +283,7 @@ async def test_an_absent_image_is_not_pulled_where_that_is_forbidden(world):
         ("a" * 64, f"invalid repository name ({'a' * 64}), cannot specify 64-byte hexadecimal strings"),
     ],
 )
-async def test_an_image_that_has_no_proper_name(world, image, fault):
+async def test_an_invalid_image_name_is_reported(world, image, fault):
     await world.node().start(world.system)
     await world.create("web", Container(name="web", image=image))
     pod = await world.until("web", because("InvalidImageName"))

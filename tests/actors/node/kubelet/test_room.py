@@ -71,7 +71,7 @@ async def test_the_resources_of_a_deleted_pod_are_free(world, trouble, grace):
     assert await world.differences(node) == []
 
 
-async def test_other_pods_end_for_a_critical_one(world):
+async def test_pods_are_preempted_for_a_critical_pod(world):
     node = world.node(capacity={"cpu": "1"})
     await node.start(world.system)
     await world.create("old", WHOLE, annotations={"stop-delay": "2s"})
@@ -110,7 +110,9 @@ async def test_pods_end_in_the_same_order_in_each_process(world):
 
 
 @pytest.mark.parametrize(("priority", "first"), [(1000, "asked-later"), (0, "asked-first")])
-async def test_room_goes_to_the_most_important_resize_or_else_to_the_oldest(world, priority, first):
+async def test_freed_resources_go_to_the_highest_priority_resize_or_else_to_the_oldest(
+    world, priority, first
+):
     wanted = {"spec": {"containers": [{"name": "web", "resources": {"requests": {"cpu": "800m"}}}]}}
     node = world.node(capacity={"cpu": "1"})
     await node.start(world.system)

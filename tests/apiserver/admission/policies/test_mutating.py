@@ -84,12 +84,14 @@ def bind(webhooks: Any) -> Any:
     ],
     ids=["apply configuration", "JSON patch", "one after the other", "a failed test"],
 )
-async def test_an_object_is_changed_by(webhooks: Any, bind: Any, mutations: Any, data: Any) -> None:
+async def test_a_mutating_policy_changes_the_object(
+    webhooks: Any, bind: Any, mutations: Any, data: Any
+) -> None:
     await bind(*mutations)
     assert (await webhooks.api.create(config(a="1"))).data == data
 
 
-async def test_a_policy_that_wants_it_sees_later_changes(webhooks: Any, bind: Any) -> None:
+async def test_a_policy_with_reinvocation_sees_later_changes(webhooks: Any, bind: Any) -> None:
     count = apply('Object{data: {"n": string(size(object.data))}}')
     await bind(count, name="a", reinvocation_policy="IfNeeded")
     assert (await webhooks.api.create(config(a="1"), dry_run=True)).data == {"a": "1", "n": "2"}

@@ -45,14 +45,14 @@ def answers(**response: Any) -> Any:
     return handle
 
 
-async def test_mutating_webhooks_see_what_earlier_ones_made_in_the_order_of_names(webhooks: Any) -> None:
+async def test_mutating_webhooks_run_in_name_order_and_see_earlier_changes(webhooks: Any) -> None:
     await webhooks.mutating("/b", adds("b"))
     await webhooks.mutating("/a", adds("a"))
     made = await webhooks.api.create(config(x="1"))
     assert made.data == {"x": "1", "a": "x", "b": "a,x"}
 
 
-async def test_a_webhook_that_wants_it_sees_later_changes_too(webhooks: Any) -> None:
+async def test_a_webhook_with_reinvocation_sees_later_changes(webhooks: Any) -> None:
     await webhooks.mutating("/a", adds("a"), reinvocation_policy="IfNeeded")
     await webhooks.mutating("/b", adds("b"))
     made = await webhooks.api.create(config(x="1"))
@@ -60,7 +60,7 @@ async def test_a_webhook_that_wants_it_sees_later_changes_too(webhooks: Any) -> 
     assert made.data == {"x": "1", "a": "a,b,x", "b": "a,x"}
 
 
-async def test_the_question_has_the_exact_objects_and_the_options(webhooks: Any) -> None:
+async def test_the_admission_review_has_the_exact_objects_and_options(webhooks: Any) -> None:
     await webhooks.validating("/v")
     api = webhooks.api
     made = await api.create(config(x="1"), field_manager="me")
@@ -132,7 +132,9 @@ FAULTS: dict[str, tuple[Any, str]] = {
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-async def test_a_webhook_that(fault: str, webhooks: Any) -> None:
+async def test_a_faulty_webhook_fails_the_request_unless_its_failure_policy_ignores_it(
+    fault: str, webhooks: Any
+) -> None:
     """The request fails with the webhook's name, unless the failurePolicy ignores it. Other requests go on."""
     reply, text = FAULTS[fault]
 
@@ -161,7 +163,7 @@ async def test_a_patch_cannot_make_another_kind_of_object(webhooks: Any) -> None
         await webhooks.api.create(config())
 
 
-async def test_a_useless_ca_bundle_is_told(webhooks: Any) -> None:
+async def test_an_unusable_ca_bundle_is_reported(webhooks: Any) -> None:
     config_of = WebhookClientConfig(url=f"{webhooks.server.url}/m", ca_bundle=b"not a certificate")
     await webhooks.mutating("/m", client_config=config_of)
     why = "could not get REST client: unable to load root certificates: unable to parse bytes as PEM block"
@@ -169,7 +171,7 @@ async def test_a_useless_ca_bundle_is_told(webhooks: Any) -> None:
         await webhooks.api.create(config())
 
 
-async def test_a_webhook_knows_a_dry_run(webhooks: Any) -> None:
+async def test_a_webhook_is_notified_of_a_dry_run(webhooks: Any) -> None:
     await webhooks.validating("/v")
     assert (await webhooks.api.create(config(), dry_run=True)).metadata.uid
     (_, request) = webhooks.requests[0]

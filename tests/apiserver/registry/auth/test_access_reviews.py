@@ -99,7 +99,7 @@ def about(user="", groups=(), resource=LIST_PODS, path=None, **metadata):
         (about("x", ("system:authenticated",), resource=None, path=HEALTH), True),
     ],
 )  # fmt: skip
-async def test_what_somebody_may(ask, review, allowed):
+async def test_a_subject_access_review_reports_the_decision(ask, review, allowed):
     validated = []
     answer = await ask(review, validated=validated)
     assert answer.status.allowed is allowed
@@ -107,7 +107,7 @@ async def test_what_somebody_may(ask, review, allowed):
     assert validated == [review]
 
 
-async def test_the_reason_is_told(ask):
+async def test_a_review_reports_the_reason(ask):
     answer = await ask(about("jane"))
     assert (
         answer.status.reason
@@ -115,7 +115,7 @@ async def test_the_reason_is_told(ask):
     )
 
 
-async def test_what_i_may(ask):
+async def test_a_self_subject_access_review_checks_the_caller(ask):
     def mine(**spec):
         return SelfSubjectAccessReview(spec=SelfSubjectAccessReviewSpec(**spec))
 
@@ -124,7 +124,7 @@ async def test_what_i_may(ask):
     assert (await ask(mine(non_resource_attributes=HEALTH))).status.allowed
 
 
-async def test_what_somebody_may_in_one_namespace(ask):
+async def test_a_local_subject_access_review_checks_one_namespace(ask):
     review = LocalSubjectAccessReview(
         metadata=ObjectMeta(namespace="ns"),
         spec=SubjectAccessReviewSpec(user="jane", resource_attributes=LIST_PODS),
@@ -135,7 +135,7 @@ async def test_what_somebody_may_in_one_namespace(ask):
     assert caught.value.message == "spec.resourceAttributes.namespace must match namespace: other"
 
 
-async def test_all_my_rules(ask, policy):
+async def test_a_self_subject_rules_review_lists_the_callers_rules(ask, policy):
     def mine(namespace):
         return SelfSubjectRulesReview(spec=SelfSubjectRulesReviewSpec(namespace=namespace))
 
@@ -167,7 +167,7 @@ async def test_all_my_rules(ask, policy):
         (LocalSubjectAccessReview(spec=SubjectAccessReviewSpec(user="jane", non_resource_attributes=HEALTH)), "disallowed on this kind of request"),
     ],
 )  # fmt: skip
-async def test_impossible_questions(ask, review, message):
+async def test_invalid_access_reviews_are_rejected(ask, review, message):
     with pytest.raises(ApiError) as caught:
         await ask(review)
     assert caught.value.code == 422
@@ -193,7 +193,7 @@ IN = LabelSelectorRequirement(key="a", operator="In", values=("b",))
         ({"field_selector": FieldSelectorAttributes(requirements=(FieldSelectorRequirement(operator="Exists"),))}, "fieldSelector.requirements[0].key: Required value: must be specified"),
     ],
 )  # fmt: skip
-async def test_impossible_selectors(ask, selectors, message):
+async def test_invalid_selectors_are_rejected(ask, selectors, message):
     with pytest.raises(ApiError) as caught:
         await ask(narrowed(**selectors))
     assert f"spec.resourceAttributes.{message}" in caught.value.message
@@ -226,7 +226,7 @@ async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
     assert seen == [("a in (b)", ""), ("", "spec.nodeName=n"), ("", "")]
 
 
-async def test_a_denial_is_told_apart():
+async def test_an_explicit_denial_differs_from_no_opinion():
     class Never:
         def authorize(self, attributes):
             return AuthorizationVerdict(Decision.DENY, f"no {attributes.verb}")

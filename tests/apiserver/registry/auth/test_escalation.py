@@ -87,11 +87,11 @@ async def refused(call, code=403):
     return error.value.message
 
 
-async def test_a_role_of_rights_that_one_has(policy, as_eve):
+async def test_a_user_may_create_a_role_with_permissions_they_hold(policy, as_eve):
     assert (await as_eve("create", role(READ))).rules == (READ,)
 
 
-async def test_a_role_of_more(policy, as_eve):
+async def test_creating_a_role_with_more_permissions_is_forbidden(policy, as_eve):
     message = await refused(as_eve("create", role(READ, WRITE)))
     assert message == (
         'roles.rbac.authorization.k8s.io "r" is forbidden: user "eve" (groups=["staff"]) is attempting to grant '
@@ -99,7 +99,7 @@ async def test_a_role_of_more(policy, as_eve):
     )
 
 
-async def test_an_update_to_more(api, policy, as_eve):
+async def test_updating_a_role_to_more_permissions_is_forbidden(api, policy, as_eve):
     made = await as_eve("create", role(READ))
     await refused(as_eve("update", replace(made, rules=(WRITE,))))
     wide = await api.create(role(WRITE, name="wide"))
@@ -108,14 +108,14 @@ async def test_an_update_to_more(api, policy, as_eve):
     await refused(as_eve("update", replace(wide, metadata=replace(wide.metadata, labels={"a": "b"}))))
 
 
-async def test_who_may_escalate_may(policy, as_eve):
+async def test_the_escalate_verb_allows_escalation(policy, as_eve):
     escalate = PolicyRule(verbs=("escalate",), api_groups=(GROUP,), resources=("roles",))
     for obj in grant("trusted", escalate):
         policy.set(obj)
     assert (await as_eve("create", role(WRITE))).rules == (WRITE,)
 
 
-async def test_a_binding_to_more(api, policy, as_eve):
+async def test_binding_a_role_with_more_permissions_is_forbidden(api, policy, as_eve):
     await api.create(ClusterRole(metadata=ObjectMeta(name="deleter"), rules=(WRITE,)))
     message = await refused(as_eve("create", binding("ClusterRole", "deleter")))
     assert message.startswith('rolebindings.rbac.authorization.k8s.io "b" is forbidden: user "eve"')
@@ -127,23 +127,23 @@ async def test_a_binding_to_more(api, policy, as_eve):
     await as_eve("create", binding("ClusterRole", "deleter"))
 
 
-async def test_a_binding_to_what_one_has(api, policy, as_eve):
+async def test_a_user_may_bind_a_role_with_permissions_they_hold(api, policy, as_eve):
     await api.create(role(READ))
     await as_eve("create", binding("Role", "r"))
 
 
-async def test_a_binding_to_a_role_that_is_not_there(policy, as_eve):
+async def test_binding_a_missing_role_is_rejected(policy, as_eve):
     message = await refused(as_eve("create", binding("Role", "none")), 404)
     assert message == 'rolebindings.rbac.authorization.k8s.io "none" not found'
 
 
-async def test_aggregation_needs_everything(policy, as_eve):
+async def test_an_aggregation_rule_needs_all_permissions(policy, as_eve):
     gathering = ClusterRole(metadata=ObjectMeta(name="g"), aggregation_rule=AggregationRule())
     message = await refused(as_eve("create", gathering))
     assert message.endswith("must have cluster-admin privileges to use the aggregationRule")
 
 
-async def test_masters_may_do_anything(api, policy):
+async def test_system_masters_may_escalate(api, policy):
     await api.create(role(WRITE))
 
 
@@ -182,7 +182,7 @@ async def test_masters_may_do_anything(api, policy):
         ),
     ],
 )
-def test_what_is_missing(owned, wanted, missing):
+def test_the_missing_permissions_are_computed(owned, wanted, missing):
     assert [format_rule(rule) for rule in compact_rules(find_uncovered_rules([owned], [wanted]))] == missing
 
 

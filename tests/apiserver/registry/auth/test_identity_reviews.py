@@ -22,7 +22,7 @@ async def ask(review, namespace=""):
     return (await action.create(ctx, await action.validate_body(ctx, review))).object.status
 
 
-async def test_a_known_token():
+async def test_a_token_review_authenticates_a_known_token():
     status = await ask(TokenReview(spec=TokenReviewSpec(token="s3cret")))
     assert status.authenticated
     assert (status.user.username, status.user.groups, status.user.extra) == (
@@ -32,7 +32,7 @@ async def test_a_known_token():
     )
 
 
-async def test_an_unknown_token_is_an_answer():
+async def test_a_token_review_of_an_unknown_token_is_not_an_error():
     status = await ask(TokenReview(spec=TokenReviewSpec(token="nope")))
     assert (status.authenticated, status.error) == (False, "invalid bearer token")
 
@@ -45,11 +45,11 @@ async def test_an_unknown_token_is_an_answer():
         ("x" * 100_001, "", "token is too long for TokenReview in authentication: may not be more than 100000 bytes"),
     ],
 )  # fmt: skip
-async def test_impossible_questions(token, namespace, message):
+async def test_invalid_token_reviews_are_rejected(token, namespace, message):
     with pytest.raises(ApiError) as caught:
         await ask(TokenReview(spec=TokenReviewSpec(token=token)), namespace)
     assert (caught.value.code, caught.value.message) == (400, message)
 
 
-async def test_who_i_am():
+async def test_a_self_subject_review_returns_the_caller():
     assert (await ask(SelfSubjectReview())).user_info == JANE

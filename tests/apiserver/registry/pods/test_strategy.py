@@ -62,7 +62,7 @@ async def set_status(api, made, **status):
     return await api.update(replace(held, status=replace(held.status, **status)), subresource="status")
 
 
-async def test_a_new_pod_is_pending_whatever_it_claims(api):
+async def test_a_new_pod_is_pending_regardless_of_its_given_status(api):
     made = await api.create(replace(pod(), status=PodStatus(phase="Running", pod_ip="1.2.3.4")))
     assert made.metadata.generation == 1
     assert made.status == PodStatus(phase="Pending", qos_class="BestEffort")
@@ -235,7 +235,7 @@ async def test_a_pod_is_bound_once(api):
     )
 
 
-async def test_binding_a_pod_that_is_not_there(api):
+async def test_binding_a_missing_pod_fails(api):
     with pytest.raises(ApiError) as refused:
         await bind(api, "q")
     assert (refused.value.code, refused.value.message) == (404, 'pods "q" not found')
@@ -267,13 +267,13 @@ async def test_a_binding_needs_the_valid_name_of_a_node(api):
         await api.create(replace(wanted, target=replace(wanted.target, name="No_Node")))
 
 
-async def test_bindings_of_their_own(api):
+async def test_the_bindings_resource_binds_a_pod(api):
     await api.create(pod())
     await api.create(binding())
     assert (await api.get(Pod, "p")).spec.node_name == "n1"
 
 
-async def test_a_dry_binding_binds_nothing(api):
+async def test_a_dry_run_binding_binds_nothing(api):
     await api.create(pod())
     await api.call("create", Pod, "p", binding(), subresource="binding", dry_run=True)
     assert (await api.get(Pod, "p")).spec.node_name == ""
@@ -301,7 +301,7 @@ async def test_ephemeral_containers_are_added_by_their_subresource_alone(api):
     assert (held.spec.hostname, held.metadata.generation) == ("", 2)
 
 
-async def test_resize_changes_sizes_alone(api):
+async def test_resize_changes_only_resources(api):
     small = ResourceRequirements(requests={"cpu": Quantity("1")})
     made = await api.create(pod(resources=small))
     container = replace(
@@ -367,7 +367,7 @@ async def test_an_empty_selector_protects_all_pods_and_an_absent_one_protects_no
         await evict(api)
 
 
-async def test_eviction_uses_the_budget_up(api):
+async def test_eviction_consumes_the_disruption_budget(api):
     await running(api)
     await running(api, "q")
     await budget(api, disruptions_allowed=1, current_healthy=2)
@@ -401,7 +401,7 @@ async def test_eviction_uses_the_budget_up(api):
         pytest.param({"current_healthy": 3}, 429, "does not allow evicting pods currently", id="not allowed"),
     ],
 )
-async def test_budgets_that_refuse(api, status, code, message):
+async def test_a_disruption_budget_can_deny_eviction(api, status, code, message):
     await running(api)
     await budget(api, **status)
     with pytest.raises(ApiError) as refused:
@@ -419,7 +419,7 @@ async def test_budgets_that_refuse(api, status, code, message):
         pytest.param("AlwaysAllow", 0, True, id="always"),
     ],
 )
-async def test_pods_that_are_not_ready(api, policy, healthy, evicted):
+async def test_eviction_of_unready_pods_follows_the_policy(api, policy, healthy, evicted):
     await running(api, ready=False)
     await budget(api, policy=policy, current_healthy=healthy)
     if evicted:
@@ -446,7 +446,7 @@ async def test_a_pod_of_two_budgets_is_not_evicted(api):
     assert refused.value.code == 500
 
 
-async def test_a_dry_eviction_changes_nothing(api):
+async def test_a_dry_run_eviction_changes_nothing(api):
     before = await running(api)
     await budget(api, disruptions_allowed=1, current_healthy=2)
     await evict(api, dry_run=("All",))
@@ -464,7 +464,7 @@ async def test_eviction_keeps_the_caller_s_preconditions(api):
     assert refused.value.code == 409
 
 
-async def test_less_than_no_grace_is_a_second(api):
+async def test_a_negative_grace_period_becomes_one_second(api):
     made = await api.create(pod(termination_grace_period_seconds=-5))
     assert made.spec.termination_grace_period_seconds == 1
 
@@ -497,7 +497,7 @@ async def test_pods_with_equal_specs_are_judged_by_their_own_metadata(api):
         ),
     ],
 )
-async def test_a_budget_in_disorder_is_named_as_the_cause(api, status, why):
+async def test_an_inconsistent_disruption_budget_is_named_as_the_cause(api, status, why):
     await set_status(api, await api.create(pod(labels={"a": "b"})), phase="Running")
     budgets = api.stores["policy", "poddisruptionbudgets"]
     budget = PodDisruptionBudget(

@@ -73,7 +73,7 @@ GATEWAY = replace(
         pytest.param(BARE, A, True, RepairAction("write"), id="without labels"),
     ],
 )
-def test_faults_of_a_service(address, parent, in_range, fault):
+def test_repair_detects_problems_of_a_service(address, parent, in_range, fault):
     assert diagnose_service_ip(A, IP, address, parent, in_range=in_range) == fault
 
 
@@ -114,5 +114,5 @@ def test_faults_of_a_service(address, parent, in_range, fault):
         ),
     ],
 )
-def test_faults_of_an_address(address, parent, fault):
+def test_repair_detects_problems_of_an_ip_address(address, parent, fault):
     assert diagnose_ip_address(address, parent) == fault

@@ -48,12 +48,12 @@ async def test_a_service_gets_an_address(api):
     assert spec.ports[0].node_port == 0
 
 
-async def test_addresses_are_given_to_one_service_each(api):
+async def test_each_cluster_ip_is_allocated_to_one_service(api):
     made = await asyncio.gather(*(api.create(service(f"s{i}")) for i in range(50)))
     assert len({each.spec.cluster_ip for each in made}) == 50
 
 
-async def test_an_address_by_wish_is_had_once(api):
+async def test_a_requested_cluster_ip_is_allocated_only_once(api):
     await api.create(service("a", cluster_ip="10.96.0.10"))
     message = await message_of(api.create(service("b", cluster_ip="10.96.0.10")))
     assert message == (
@@ -76,14 +76,14 @@ async def test_a_service_without_a_name_gets_no_address(api, given, shown, asked
     )
 
 
-async def test_an_address_of_elsewhere_is_refused(api):
+async def test_a_cluster_ip_outside_the_service_cidr_is_rejected(api):
     message = await message_of(api.create(service(cluster_ip="192.168.0.1")))
     assert message.endswith(
         "failed to allocate IP 192.168.0.1: the provided network does not match the current range"
     )
 
 
-async def test_a_ready_range_has_addresses_too(api):
+async def test_a_ready_service_cidr_provides_cluster_ips_too(api):
     made = await api.create(
         ServiceCIDR(metadata=ObjectMeta(name="more"), spec=ServiceCIDRSpec(cidrs=("203.0.113.0/24",)))
     )
@@ -101,14 +101,14 @@ async def test_a_ready_range_has_addresses_too(api):
     assert "does not match" in await message_of(api.create(service("u", cluster_ip="203.0.113.11")))
 
 
-async def test_what_a_refused_service_took_is_free_again(api):
+async def test_the_allocations_of_a_rejected_service_are_released(api):
     bad = service("a", ServicePort(port=0), cluster_ip="10.96.0.11")
     await message_of(api.create(bad))
     await api.create(service("b", cluster_ip="10.96.0.11"))
 
 
 @pytest.mark.parametrize("turns", range(6))
-async def test_a_cancelled_create_gives_back_only_what_was_not_written(api, clock, turns):
+async def test_a_cancelled_create_releases_only_what_was_not_written(api, clock, turns):
     """After a cancellation during the write, nobody knows whether the write has happened."""
     creating = asyncio.create_task(api.create(service("a", cluster_ip="10.96.0.13")))
     for _ in range(turns):
@@ -125,7 +125,7 @@ async def test_a_cancelled_create_gives_back_only_what_was_not_written(api, cloc
     await api.create(service("b", cluster_ip="10.96.0.13"))
 
 
-async def test_a_dry_run_takes_nothing_and_shows_examples(api):
+async def test_a_dry_run_allocates_nothing_and_returns_example_values(api):
     port = ServicePort(port=80, node_port=30005)
     await api.create(service("a", port, type="NodePort", cluster_ip="10.96.0.12"), dry_run=True)
     await api.create(service("b", port, type="NodePort", cluster_ip="10.96.0.12"))
@@ -140,7 +140,7 @@ async def test_a_dry_run_takes_nothing_and_shows_examples(api):
     )
 
 
-async def test_an_address_comes_and_goes_with_its_service(api):
+async def test_an_ip_address_is_created_and_deleted_with_its_service(api):
     async def parents():
         return {each.metadata.name: each.spec.parent_ref.name for each in await api.call("list", IPAddress)}
 
@@ -156,7 +156,7 @@ async def test_an_address_comes_and_goes_with_its_service(api):
     assert await parents() == {}
 
 
-async def test_an_address_is_written_with_the_owners_of_its_fields(api):
+async def test_an_ip_address_is_written_with_managed_fields(api):
     """They are not computed for each Service, but must be those that a write through the API has."""
     await api.create(service("a", cluster_ip="10.96.0.12"))
     held = await api.get(IPAddress, "10.96.0.12")
@@ -165,7 +165,7 @@ async def test_an_address_is_written_with_the_owners_of_its_fields(api):
     assert same.metadata.managed_fields == held.metadata.managed_fields
 
 
-async def test_the_endpoints_of_a_service_go_with_it(api):
+async def test_endpoints_are_deleted_with_their_service(api):
     await api.create(service("a"))
     await api.create(Endpoints(metadata=ObjectMeta(name="a", namespace="default")))
     await api.delete(Service, "a")
@@ -218,7 +218,7 @@ async def test_headless_services_have_no_address(api):
     assert (bare.spec.ip_families, bare.spec.ip_family_policy) == (("IPv4", "IPv6"), "RequireDualStack")
 
 
-async def test_external_names_have_none_either(api):
+async def test_external_name_services_have_no_cluster_ip(api):
     made = await api.create(service(type="ExternalName", external_name="a.example"))
     assert (made.spec.cluster_ip, made.spec.cluster_ips, made.spec.ip_families) == ("", (), ())
 
@@ -239,7 +239,7 @@ async def test_the_cluster_has_one_family(api, spec, message):
     assert message in await message_of(api.create(service(**spec)))
 
 
-async def test_preferring_two_families_is_content_with_one(api):
+async def test_prefer_dual_stack_accepts_a_single_family(api):
     made = await api.create(service(ip_family_policy="PreferDualStack"))
     assert (made.spec.ip_families, made.spec.ip_family_policy) == (("IPv4",), "PreferDualStack")
 
@@ -247,7 +247,7 @@ async def test_preferring_two_families_is_content_with_one(api):
 # node ports
 
 
-async def test_node_ports_are_given(api):
+async def test_node_ports_are_allocated(api):
     made = await api.create(
         service("s", ServicePort(name="a", port=1), ServicePort(name="b", port=2), type="NodePort")
     )
@@ -262,7 +262,7 @@ async def test_ports_of_one_number_share_their_node_port(api):
     assert made.spec.ports[0].node_port == made.spec.ports[1].node_port != 0
 
 
-async def test_a_node_port_by_wish_is_had_once(api):
+async def test_a_requested_node_port_is_allocated_only_once(api):
     port = ServicePort(port=80, node_port=30080)
     await api.create(service("a", port, type="NodePort"))
     message = await message_of(api.create(service("b", port, type="NodePort")))
@@ -272,7 +272,7 @@ async def test_a_node_port_by_wish_is_had_once(api):
     )
 
 
-async def test_a_node_port_out_of_range(api):
+async def test_a_node_port_out_of_range_is_rejected(api):
     message = await message_of(
         api.create(service("a", ServicePort(port=80, node_port=8080), type="NodePort"))
     )
@@ -304,7 +304,7 @@ async def test_an_update_that_leaves_values_out_keeps_them(api):
     assert held.spec.selector == {"a": "b"}
 
 
-async def test_changing_the_type_takes_and_gives_back(api):
+async def test_changing_the_type_allocates_and_releases(api):
     made = await api.create(service())
     ip = made.spec.cluster_ip
     wide = await api.update(replace(made, spec=replace(made.spec, type="NodePort")))
@@ -370,7 +370,7 @@ async def other(store, table, clock, api):
     await factory.aclose()
 
 
-async def test_servers_of_one_store_give_each_value_once(api, other):
+async def test_servers_of_one_store_allocate_each_value_once(api, other):
     port = ServicePort(port=80, node_port=30003)
     made = await api.create(service("a", port, type="NodePort"))
     assert "already allocated" in await message_of(other.create(service("b", port, type="NodePort")))
@@ -385,7 +385,7 @@ async def test_servers_of_one_store_give_each_value_once(api, other):
 
 
 @given(st.integers(1, 60), st.integers(0, 60), st.integers(0, 2**32))
-def test_numbers_are_given_once_and_the_static_ones_last(size, static, seed):
+def test_values_are_allocated_once_and_the_static_band_last(size, static, seed):
     static = min(static, size)
     allocator = NumberAllocator(NumberRange(100, 100 + size - 1, static))
     chance = SeededRandom(seed)
@@ -398,7 +398,7 @@ def test_numbers_are_given_once_and_the_static_ones_last(size, static, seed):
     assert allocator.reserve_next(chance, 0.0) == given_out[0]
 
 
-async def test_the_lower_ports_are_not_given_automatically(api):
+async def test_the_lower_ports_are_not_allocated_automatically(api):
     made = [await api.create(service(f"s{at}", type="NodePort")) for at in range(100)]
     assert all(each.spec.ports[0].node_port >= 30086 for each in made)
 
@@ -406,5 +406,5 @@ async def test_the_lower_ports_are_not_given_automatically(api):
 @pytest.mark.parametrize(
     ("cidr", "static"), [("10.0.0.0/28", 0), ("10.0.0.0/24", 16), ("10.0.0.0/20", 255), ("10.0.0.0/12", 256)]
 )
-def test_the_lower_addresses_of_a_range_are_given_last(cidr, static):
+def test_the_lower_addresses_of_a_range_are_allocated_last(cidr, static):
     assert cidr_to_range(cidr).static == static

@@ -113,7 +113,7 @@ def _reached(data: bytes, page: int) -> Iterator[int]:
             yield from _reached(data, int.from_bytes(data[place : place + 8], "little"))
 
 
-def test_both_metas_are_sound_and_alike() -> None:
+def test_both_meta_pages_are_valid_and_alike() -> None:
     data = written(SHAPES["inline"])
     first, second = (decode_meta_page(data[at : at + 100]) for at in (0, PAGE_BYTES))
     assert not isinstance(first, str)
@@ -122,7 +122,7 @@ def test_both_metas_are_sound_and_alike() -> None:
     assert (first.root, first.pages) == (second.root, second.pages)
 
 
-def test_it_is_packed() -> None:
+def test_pages_are_tightly_packed() -> None:
     """150,000 values of 2 KB must take little more space than their size. One page for each would double
     that.
     """
@@ -130,6 +130,6 @@ def test_it_is_packed() -> None:
     assert len(data) < 1.15 * 2000 * 2117
 
 
-def test_the_first_pass_goes_in_steps() -> None:
+def test_the_first_pass_runs_in_steps() -> None:
     writer = BulkWriter([Bucket(b"a", numbered(5000, 8, 0))])
     assert sum(1 for _ in writer.assign_pages()) == 10

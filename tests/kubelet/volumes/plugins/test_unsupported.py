@@ -17,5 +17,5 @@ from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
         ({"flexVolume": {}}, "can't mount the type flexVolume:"),
     ],
 )
-def test_messages(kind, source, words):
+def test_an_unsupported_volume_type_gets_a_message(kind, source, words):
     assert words in str(unsupported_volume_error(msgspec.convert(source, kind)))

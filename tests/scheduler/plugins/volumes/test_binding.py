@@ -36,11 +36,11 @@ CASES = {
 
 
 @pytest.mark.parametrize(("objects", "expected"), CASES.values(), ids=CASES)
-def test_a_pod_goes(objects, expected):
+def test_a_pod_is_placed_where_its_volumes_can_be_bound(objects, expected):
     assert placed(scheduler(*objects), "c") == expected
 
 
-def test_a_volume_is_given_away_once():
+def test_a_volume_is_bound_once():
     core = scheduler(claim("c"), claim("d"), claim("e"), disk("south", "south"), disk("north", "north"))
     assert {placed(core, "c"), placed(core, "d")} == {"a", "b"}
     assert placed(core, "e").startswith("2 node(s) didn't find")

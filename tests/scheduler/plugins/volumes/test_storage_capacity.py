@@ -43,7 +43,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("objects", "expected"), CASES.values(), ids=CASES)
-def test_a_new_volume_is_made(objects, expected):
+def test_a_new_volume_needs_storage_capacity(objects, expected):
     assert placed(scheduler(claim("c", "any"), *objects), "c") == expected
 
 

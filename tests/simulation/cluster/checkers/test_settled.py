@@ -71,5 +71,5 @@ NODES = node("a", "10.0.0.0/24"), node("b", "10.0.1.0/24")
         ),
     ],
 )
-def test_what_is_wrong_is_named(check, objects, complaints):
+def test_an_unsettled_cluster_is_reported_with_its_cause(check, objects, complaints):
     assert list(check(View((*objects, make(ServiceAccount, "other")), 0.0))) == complaints

@@ -41,7 +41,7 @@ def run() -> Run:
     return made
 
 
-def test_a_history_that_is_right(run: Run) -> None:
+def test_a_correct_history_passes(run: Run) -> None:
     run.get(RangeResult((A2,), 1, False, 3))
     run.get(RangeResult((A1,), 1, False, 3), revision=2)
     run.get(RangeResult((A1,), 1, False, 2), serializable=True)
@@ -74,7 +74,7 @@ def test_a_write_that_is_lost_is_found(run: Run) -> None:
         run.check()
 
 
-def test_a_write_that_nobody_answered_may_have_happened_or_not(run: Run) -> None:
+def test_a_write_without_a_response_may_or_may_not_have_happened(run: Run) -> None:
     for value in (b"3", b"4"):
         operation = run.history.begin(1, Put(b"a", value), 0.0)
         run.history.refused(operation, RequestTimeoutError(), 0.0)

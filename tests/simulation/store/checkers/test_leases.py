@@ -54,7 +54,7 @@ def test_a_clock_that_runs_fast_may_end_it_sooner() -> None:
     check_leases(history, replay, [0.0, 1.05, 3.5], fastest=2.0)
 
 
-def test_what_nobody_renews_ends() -> None:
+def test_a_lease_that_is_not_renewed_expires() -> None:
     check_gone({7: TTL, 8: 9}, since=10.0, now=15.0, overtime=1.0)
     with pytest.raises(ViolationError, match=r"lease 7 of 4 s exists at 15\.100, not renewed since 10\.000"):
         check_gone({7: TTL, 8: 9}, since=10.0, now=15.1, overtime=1.0)

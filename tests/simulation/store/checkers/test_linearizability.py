@@ -61,13 +61,15 @@ def r(value: int) -> Op:
         "only-unknown",
     ],
 )
-def test_registers(history: list[tuple[int, int, Op]], ok: bool) -> None:
+def test_register_histories_are_checked_for_linearizability(
+    history: list[tuple[int, int, Op]], ok: bool
+) -> None:
     verdict = register(*history)
     assert verdict.ok is ok
     assert verdict.decided
 
 
-def test_what_can_not_follow_is_named() -> None:
+def test_an_operation_that_cannot_be_linearized_is_named() -> None:
     verdict = register((1, 2, w(1)), (3, 4, w(2)), (5, 6, r(1)))
     assert verdict.order == (w(1), w(2))
     assert verdict.stuck == (r(1),)
@@ -86,7 +88,7 @@ def test_a_search_that_costs_too_much_is_given_up() -> None:
 
 
 @given(st.integers(0, 2**32))
-def test_what_one_register_did_is_always_explained(seed: int) -> None:
+def test_the_history_of_a_real_register_is_always_linearizable(seed: int) -> None:
     """Operations that take effect at a moment within their interval; then one answer is falsified."""
     rng = random.Random(seed)
     state, history = 0, []

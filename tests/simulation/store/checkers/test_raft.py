@@ -55,7 +55,7 @@ def test_terms_grow_and_have_one_vote(checker: RaftChecker) -> None:
         checker.settled(1)
 
 
-def test_a_vote_that_was_never_kept_does_not_count(checker: RaftChecker) -> None:
+def test_a_vote_that_was_never_persisted_does_not_count(checker: RaftChecker) -> None:
     checker.saved(1, HardState(3, 2), [])
     checker.saved(1, HardState(3, 3), [])
     checker.settled(1)
@@ -67,7 +67,7 @@ def test_a_vote_that_was_never_kept_does_not_count(checker: RaftChecker) -> None
     [AppendResponse(2, 1, 1, 1), VoteResponse(2, 1, 1, rejected=False)],
     ids=["acknowledgement", "vote"],
 )
-def test_what_a_message_promises_is_kept_before(
+def test_state_is_persisted_before_the_message_that_promises_it(
     checker: RaftChecker, message: AppendResponse | VoteResponse, settled: bool
 ) -> None:
     checker.saved(1, HardState(1, 2), [Entry(1, 1)])

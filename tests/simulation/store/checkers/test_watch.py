@@ -38,7 +38,7 @@ def watching(
     return record
 
 
-def test_what_was_in_the_log_is_right(log: Replay) -> None:
+def test_events_that_match_the_log_pass(log: Replay) -> None:
     events = log.events_from(2)
     assert [event.kv.mod_revision for event in events] == [2, 3, 4, 4, 5, 6]
     check_watch(watching(log, events), log)
@@ -77,7 +77,7 @@ def broken(log: Replay, name: str) -> WatchRecord:
 
 
 @pytest.mark.parametrize("name", VALIDATORS)
-def test_each_promise_is_checked(log: Replay, name: str) -> None:
+def test_each_watch_guarantee_is_checked(log: Replay, name: str) -> None:
     with pytest.raises(ViolationError, match=f"watch: {name}"):
         VALIDATORS[name](broken(log, name), log)
 
@@ -129,7 +129,7 @@ def test_only_a_compaction_that_cuts_it_off_ends_a_watch(
         VALIDATORS["resumable"](record, log)
 
 
-def test_a_watch_that_runs_must_come_to_the_end(log: Replay) -> None:
+def test_a_running_watch_must_reach_the_last_revision(log: Replay) -> None:
     record = watching(log, log.events_from(2)[:2])
     with pytest.raises(ViolationError, match="reliable"):
         check_complete(record, 6)
