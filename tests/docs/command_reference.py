@@ -2,7 +2,6 @@
 
 import inspect
 import re
-from collections import defaultdict
 from collections.abc import Iterator
 
 import click
@@ -21,7 +20,8 @@ This page is generated from the code. The command is installed as `kube`, and as
 | find an operator's bugs | [`kube shake`](#kube-shake) |
 | ask what would happen to a cluster | [`kube simulate`](#kube-simulate) |
 
-`kube help COMMAND` shows the same text in a terminal. For completion with the Tab key, add a line to your shell's startup file:
+An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows all of them in a terminal.
+For completion with the Tab key, add a line to your shell's startup file:
 
 | Shell | Line |
 |---|---|
@@ -46,14 +46,17 @@ def row(option: click.Option) -> str:
 
 def describe_options(options: list[click.Option], path: str, first_use: dict[str, str]) -> Iterator[str]:
     """Describes an option only at the first command that has it. ``first_use`` maps table rows to commands."""
-    by_command: dict[str, list[click.Option]] = defaultdict(list)
+    rows, links = [], []
     for option in options:
-        by_command[first_use.setdefault(row(option), path)].append(option)
-    if own := by_command.pop(path, None):
-        yield "\n".join(("| Option | Meaning |", "|---|---|", *map(row, own)))
-    for other, shared in by_command.items():
-        names = ", ".join(f"`{max(option.opts, key=len)}`" for option in shared)
-        yield f"Options shared with [`{other}`](#{other.replace(' ', '-')}): {names}."
+        first = first_use.setdefault(row(option), path)
+        if first == path:
+            rows.append(row(option))
+        else:
+            links.append(f"[`{max(option.opts, key=len)}`](#{first.replace(' ', '-')})")
+    if rows:
+        yield "\n".join(("| Option | Meaning |", "|---|---|", *rows))
+    if links:
+        yield f"Shared options: {', '.join(links)}"
 
 
 def sections(command: click.Command, path: str, first_use: dict[str, str]) -> Iterator[str]:
