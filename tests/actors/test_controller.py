@@ -278,7 +278,7 @@ async def test_a_success_resets_the_backoff(system, clock):
     assert len(reconciler.calls) == 5
 
 
-async def test_the_failure_of_a_key_does_not_delay_others(system):
+async def test_a_failing_key_does_not_delay_others(system):
     reconciler = Recorder(bad=[ValueError("always")])
     ref = controller(system, reconciler)
     for key in ("bad", "good", "bad", "better"):
@@ -332,7 +332,7 @@ async def test_workers_wait_until_all_caches_are_synced(system):
     assert reconciler.calls == ["a", "b"]
 
 
-async def test_after_a_restart_it_subscribes_again_and_begins_with_an_empty_queue(system):
+async def test_after_a_restart_a_controller_subscribes_again_with_an_empty_queue(system):
     reconciler = Recorder(a=[SystemError("unreadable")])
     subscribed = []
 

@@ -68,7 +68,7 @@ def test_an_unknown_controller_is_an_error(item):
     ("name", "first", "longest"),
     [("namespace", 0.005, 60.0), ("job", 1.0, 60.0), ("endpointslice", 1.0, 1000.0)],
 )
-def test_the_back_off_of_a_key_that_fails_repeatedly(name, first, longest):
+def test_a_key_that_fails_repeatedly_backs_off(name, first, longest):
     limiter = RATE_LIMITERS[name]()
     waits = [limiter.when("key", attempt * 1000.0) for attempt in range(20)]
     assert (waits[0], waits[-1]) == (first, longest)

@@ -46,7 +46,7 @@ def test_groups_by_priority_with_their_preferred_version(discovery: DiscoveryDoc
     }
 
 
-def test_one_group(discovery: DiscoveryDocuments) -> None:
+def test_discovery_describes_one_group(discovery: DiscoveryDocuments) -> None:
     document = tree(discovery.group("apps"))
     assert document["kind"] == "APIGroup"
     assert document["apiVersion"] == "v1"

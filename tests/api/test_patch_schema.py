@@ -31,7 +31,7 @@ def at(cls: type, *path: str):
         (Deployment, ("spec", "template", "spec"), "containers", ("merge",), "name"),
     ],
 )
-def test_tags(cls, path, field, strategies, key):
+def test_struct_tags_give_the_patch_strategy(cls, path, field, strategies, key):
     schema = at(cls, *path)
     assert (schema.patch_strategies(field), schema.merge_key(field)) == (strategies, key)
 

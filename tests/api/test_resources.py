@@ -165,7 +165,9 @@ def test_untyped_bodies_are_selected_from_by_the_same_paths() -> None:
         ("ConfigMap", "data", False),
     ],
 )
-def test_field_labels(table: ResourceTable, kind: str, label: str, accepted: bool) -> None:
+def test_each_resource_accepts_its_field_labels(
+    table: ResourceTable, kind: str, label: str, accepted: bool
+) -> None:
     assert row(table, "v1", kind).accepts_field_label(label) is accepted
 
 
@@ -253,7 +255,7 @@ def test_storage_version_hash(table: ResourceTable, api_version: str, kind: str,
         ((), "/api/v1/pods"),
     ],
 )
-def test_paths(table: ResourceTable, arguments: tuple[str, ...], path: str) -> None:
+def test_resource_paths_are_built(table: ResourceTable, arguments: tuple[str, ...], path: str) -> None:
     assert row(table, "v1", "Pod").path(*arguments) == path
 
 
@@ -274,7 +276,9 @@ def test_cluster_scoped_paths_ignore_the_namespace(table: ResourceTable) -> None
         ("nonsense", []),
     ],
 )
-def test_resolving_what_a_user_types(table: ResourceTable, word: str, expected: list[str]) -> None:
+def test_names_that_users_type_are_resolved_to_resources(
+    table: ResourceTable, word: str, expected: list[str]
+) -> None:
     assert [f"{found.api_version}/{found.plural}" for found in table.resolve(word)] == expected
 
 
@@ -286,7 +290,7 @@ def test_short_names_are_not_ambiguous(table: ResourceTable) -> None:
     assert {name: plurals for name, plurals in owners.items() if len(plurals) > 1} == {}
 
 
-def test_category_all(table: ResourceTable) -> None:
+def test_the_category_all_has_the_expected_resources(table: ResourceTable) -> None:
     assert {found.plural for found in table if "all" in found.categories} == {
         "pods", "replicationcontrollers", "services", "daemonsets", "deployments", "replicasets",
         "statefulsets", "horizontalpodautoscalers", "cronjobs", "jobs",

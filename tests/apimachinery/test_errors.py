@@ -191,7 +191,7 @@ def test_the_code_decides_when_the_reason_is_unknown():
     assert errors.is_resource_version_too_old(errors.expired("x"))
 
 
-def test_survives_pickling():
+def test_an_api_error_survives_pickling():
     again = pickle.loads(pickle.dumps(errors.not_found("pods", "x")))
     assert again.to_status() == errors.not_found("pods", "x").to_status()
 

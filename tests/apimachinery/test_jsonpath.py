@@ -58,7 +58,7 @@ def test_an_invalid_path_is_rejected(path):
 @pytest.mark.parametrize(
     "path", [".spec.list[3]", ".spec[0]", ".spec[?(@.a==1)]", ".status.conditions[?(@.type==1)]"]
 )
-def test_a_path_that_does_not_fit(path):
+def test_a_path_that_does_not_fit_the_object_is_reported(path):
     with pytest.raises(JSONPathError):
         parse_jsonpath(path).find(TREE)
 

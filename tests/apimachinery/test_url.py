@@ -5,7 +5,7 @@ import pytest
 from kube.apimachinery import netip, url
 
 
-def test_the_parts_of_a_url() -> None:
+def test_a_url_is_split_into_its_parts() -> None:
     parsed = url.parse_url("HTTPS://user:p%40ss@example.com:80/a%2Fb/c?x=1&y=a+b&x=%32&z;=3#part")
     assert (parsed.scheme, parsed.host, parsed.hostname, parsed.port) == (
         "https",
@@ -35,7 +35,7 @@ def test_the_parts_of_a_url() -> None:
         ("http://a b@c/", 'parse "http://a b@c/": net/url: invalid userinfo'),
     ],
 )
-def test_messages_about_urls(text: str, message: str) -> None:
+def test_an_invalid_url_gets_gos_message(text: str, message: str) -> None:
     with pytest.raises(url.UrlError) as error:
         url.parse_request_uri(text)
     assert str(error.value) == message
@@ -60,13 +60,13 @@ def test_messages_about_urls(text: str, message: str) -> None:
         ("fe80::1%", "zone must be a non-empty string"),
     ],
 )
-def test_messages_about_addresses(text: str, message: str) -> None:
+def test_an_invalid_address_gets_gos_message(text: str, message: str) -> None:
     with pytest.raises(netip.AddressError) as error:
         netip.parse_address(text)
     assert str(error.value) == f'ParseAddr("{text}"): {message}'
 
 
-def test_prefixes() -> None:
+def test_ip_prefixes_are_parsed() -> None:
     network = netip.parse_prefix("10.1.2.3/16")
     assert (str(network), str(network.masked())) == ("10.1.2.3/16", "10.1.0.0/16")
     assert network.contains(netip.parse_address("10.1.255.255"))

@@ -77,7 +77,7 @@ def tolerations(number: int) -> dict[str, Any]:
     ],
 )  # fmt: skip
 @pytest.mark.long
-def test_at_a_limit_of_bodies(rest: Rest, kind: Any, body: Callable[[int], Any], most: int):
+def test_an_object_at_a_body_limit_is_handled(rest: Rest, kind: Any, body: Callable[[int], Any], most: int):
     assert rest("POST", kind[2], tree_of(kind, "a", body(most + 1))).status in (400, 413)
     rest.create(kind[2], tree_of(kind, "a", body(most)))
     change_and_delete(rest, kind, "a")
@@ -97,7 +97,7 @@ def test_with_more_managed_fields_than_a_body_may_have_objects(rest: Rest):
 @pytest.mark.parametrize(
     ("kind", "grown"), [(THING, False), (THING, True), (REVISION, False)], ids=["custom", "grown", "built-in"]
 )
-def test_at_the_limit_of_the_store(rest: Rest, kind: Any, grown: bool):
+def test_an_object_at_the_size_limit_of_the_store_is_handled(rest: Rest, kind: Any, grown: bool):
     """The largest object is found by halving, to within the size of a label."""
     if grown:
         rest.create(kind[2], tree_of(kind, "full", {}))

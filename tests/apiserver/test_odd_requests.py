@@ -295,7 +295,7 @@ def test_each_header_that_the_server_reads_is_tried():
 
 
 @pytest.mark.long
-async def test_single_requests(tmp_path: Path, collector: Collector):
+async def test_unusual_single_requests_are_handled(tmp_path: Path, collector: Collector):
     def send_all(rest: Rest) -> None:
         reply = rest("GET", f"{POD}/proxy/a%0D%0AAdded:%20b", headers={"X-Name": "caf\xe9"})
         assert (reply.headers["Echo-X-Name"], reply.headers["Content-Type"]) == ("caf\xe9", "a/\xe9")

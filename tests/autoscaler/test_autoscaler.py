@@ -234,7 +234,7 @@ def test_an_underused_node_is_drained_unless_a_pod_blocks_that(objects, why):
 @pytest.mark.parametrize(
     ("group", "cpu"), [({"annotations": {SCALE_DOWN_DISABLED: "true"}}, 1), ({"min": 3}, 1), ({}, "2001m")]
 )
-def test_nodes_that_are_no_candidates(group, cpu):
+def test_some_nodes_are_no_candidates_for_scale_down(group, cpu):
     async def main():
         async with cluster(
             {"count": 3, **group}, {"name": "fixed", "max": None, "taints": ["x:PreferNoSchedule"]}

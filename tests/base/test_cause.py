@@ -21,7 +21,7 @@ def test_a_new_cause_hangs_below_the_current_one():
     assert CURRENT.get() is None
 
 
-def test_two_sources_number_alike():
+def test_two_cause_sources_number_their_causes_alike():
     first, second = CauseFactory(), CauseFactory()
     assert (
         [first.create_root_cause("a").id for _ in range(3)]

@@ -28,7 +28,7 @@ def test_suffixes_use_the_safe_alphabet_alone():
     assert sorted(set(text)) == sorted(SAFE_ALPHABET)
 
 
-def test_a_fork_depends_on_the_seed_and_its_name_and_not_on_what_was_drawn():
+def test_a_fork_depends_on_the_seed_and_its_name_and_not_on_earlier_draws():
     parent = SeededRandom(3)
     before = drawn(parent.fork("scheduler"))
     parent.random()

@@ -58,7 +58,7 @@ def test_an_invalid_duration_is_rejected_with_examples(given: object) -> None:
 
 
 @pytest.mark.parametrize("given", [-1, "-2h", timedelta(days=-1)])
-def test_time_does_not_go_back(given: object) -> None:
+def test_a_negative_duration_is_rejected(given: object) -> None:
     with pytest.raises(ValueError, match="time does not go back"):
         parse_positive_duration(given, "it", is_jump=True)
 

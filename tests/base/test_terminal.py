@@ -14,7 +14,7 @@ from kube.base.terminal import BackgroundStderr, to_printable
 from tests.work import count_calls
 
 
-def test_a_stalled_terminal_loses_lines_and_is_told_how_many(monkeypatch):
+def test_a_stalled_terminal_drops_lines_and_reports_how_many(monkeypatch):
     written, resumed = SimpleQueue(), threading.Event()
     monkeypatch.setattr(sys, "stderr", SimpleNamespace(write=written.put))
     with closing(BackgroundStderr()) as terminal:

@@ -207,7 +207,7 @@ async def test_logs_are_read_and_followed(client):
         await client.logs(pod, container="other")
 
 
-async def test_commands_run(client):
+async def test_exec_runs_commands(client):
     assert (await client.exec("deployment/web", "cat /etc/hostname")).stdout == "web\n"
     assert (await client.exec("deployment/web", ["sh"], stdin="cat /etc/hostname\n")).stdout == "web\n"
     with pytest.raises(subprocess.CalledProcessError) as failed:

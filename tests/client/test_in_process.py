@@ -137,7 +137,7 @@ async def test_an_object_is_created_and_deleted(world):
     await client.wait_for_deletion(ConfigMap, "a", timeout=5)
 
 
-async def test_wait_for(world):
+async def test_wait_for_returns_when_the_condition_holds(world):
     waiting = asyncio.get_running_loop().create_task(
         world.client.wait_for(ConfigMap, "a", lambda obj: obj.data.get("x") == "2", timeout=5)
     )

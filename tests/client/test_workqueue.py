@@ -56,7 +56,7 @@ def test_an_item_requeued_for_a_tiny_delay_waits_for_the_clock(queue, clock):
     assert drain(queue) == ["a"]
 
 
-def test_shutting_down_hands_out_what_is_queued_and_takes_no_more(queue, clock):
+def test_shutdown_returns_the_queued_items_and_accepts_no_more(queue, clock):
     queue.add("a")
     queue.add("b")
     queue.add_after("later", 1)

@@ -36,7 +36,7 @@ async def kube(arguments):
 
 
 @pytest.mark.long
-async def test_the_commands_find_it_and_kube_down_leaves_its_program_alone():
+async def test_the_commands_find_a_named_cluster_and_kube_down_leaves_its_program_alone():
     async with Cluster(name="shop", manifests=build_pod()) as cluster:
         await cluster.client.wait_for("pod/web")
         for command, status, text in (

@@ -83,7 +83,7 @@ def test_what_clients_send_in_protobuf_is_readable(served):
     assert events()[-1]["requestObject"] == {"data": {"k": "w"}}
 
 
-def test_refusals_and_impersonation(served):
+def test_denials_and_impersonation_are_audited(served):
     rest, events = served
     rest("GET", f"{SPACE}/configmaps", headers={"Impersonate-User": "jane"})
     event = events()[-1]

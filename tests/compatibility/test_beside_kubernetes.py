@@ -200,7 +200,7 @@ PATHS = [
 ]  # fmt: skip
 
 
-def test_printer_columns_with_mistakes(servers: tuple[Server, Server]):
+def test_invalid_printer_columns_behave_as_in_kubernetes(servers: tuple[Server, Server]):
     """A path that can't be parsed ends the table, and one that doesn't fit the object has an empty cell."""
     ours, real = {}, {}
     for server, found in zip(servers, (ours, real), strict=True):
@@ -227,7 +227,7 @@ PATCHES = {
 }
 
 
-def test_patch_types(servers: tuple[Server, Server]):
+def test_patch_types_behave_as_in_kubernetes(servers: tuple[Server, Server]):
     ours, real = {}, {}
     pod = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     deployment = {

@@ -29,7 +29,7 @@ FOUND = {
 
 
 @pytest.mark.parametrize("path", FOUND.values(), ids=FOUND)
-def test_paths_that_are_found(rest: Rest, path: str) -> None:
+def test_known_paths_return_json(rest: Rest, path: str) -> None:
     reply = rest("GET", path)
     assert (reply.status, reply.headers["Content-Type"]) == (200, "application/json")
 
@@ -182,7 +182,7 @@ BAD_BODIES = [
 
 
 @pytest.mark.parametrize(("body", "content_type", "status", "reason"), BAD_BODIES, ids=range(len(BAD_BODIES)))
-def test_bodies_that_are_refused(
+def test_invalid_bodies_are_rejected(
     rest: Rest, body: bytes, content_type: str, status: int, reason: str
 ) -> None:
     rest.refused(status, reason, "POST", CONFIG_MAPS, body, content_type=content_type)
@@ -203,7 +203,7 @@ BAD_PATCHES: list[tuple[bytes, str, int, str]] = [
 @pytest.mark.parametrize(
     ("body", "content_type", "status", "reason"), BAD_PATCHES, ids=range(len(BAD_PATCHES))
 )
-def test_patches_that_are_refused(
+def test_invalid_patches_are_rejected(
     rest: Rest, body: bytes, content_type: str, status: int, reason: str
 ) -> None:
     rest.refused(status, reason, "PATCH", ROOT_CA, body, content_type=content_type)

@@ -76,7 +76,7 @@ async def works(client: Client, name: str) -> None:
     await client.wait_for(Deployment, name, lambda found: found.status.available_replicas == 1, timeout=30)
 
 
-def test_templates_that_no_pod_can_have() -> None:
+def test_invalid_pod_templates_do_not_stop_the_controllers() -> None:
     owned = {"selector": SELECTOR, "template": template(serviceAccountName="lost")}
     once = {"template": template(serviceAccountName="lost", restartPolicy="Never")}
 
@@ -113,7 +113,7 @@ def test_a_finalizer_that_is_never_removed() -> None:
     in_cluster(test)
 
 
-def test_owners_that_are_gone_or_elsewhere() -> None:
+def test_missing_and_foreign_owners_do_not_stop_the_controllers() -> None:
     async def test(client: Client, _: Clock) -> None:
         other = await client.create(make(ConfigMap, namespace="kube-public"))
         reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": "web"}

@@ -66,7 +66,7 @@ def test_the_estimate_is_the_longest_grace(pods, passed, estimate):
     assert estimate_grace_period(pods, 1000.0, 1000.0 + passed) == estimate
 
 
-def test_what_remains_of_a_resource():
+def test_the_remaining_objects_of_a_resource_are_counted():
     assert summarize_remaining_objects(PODS, "doomed", [], 30) == NO_REMAINING_CONTENT
     with_finalizer = pod(finalizers=("example.com/held",))
     assert summarize_remaining_objects(PODS, "doomed", [with_finalizer, pod()], 30) == RemainingContent(

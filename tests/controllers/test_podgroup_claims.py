@@ -29,7 +29,7 @@ def user(name, of, **source):
 
 
 @pytest.mark.parametrize("source", [{"resource_claim_template_name": "gpu"}, {"resource_claim_name": "gpu"}])
-async def test_a_group_has_one_device_for_all_its_pods(source):
+async def test_a_pod_group_shares_one_device_among_its_pods(source):
     async with Cluster(nodes=2, runtime_config={"scheduling.k8s.io/v1beta1": True}) as cluster:
         client = cluster.client
         await offer_a_device(client, "node-1")

@@ -82,7 +82,7 @@ def test_nodes_by_runtime():
         ("oci=1,oci=2", "'oci=2' is not RUNTIME=NUMBER"),
     ],
 )
-def test_a_wrong_number_of_nodes(text, error):
+def test_a_wrong_number_of_nodes_is_rejected(text, error):
     from click.testing import CliRunner
 
     result = CliRunner().invoke(up, ["--nodes", text])

@@ -22,7 +22,7 @@ spec: {containers: [{name: web, image: web, resources: {requests: {cpu: "CPU", m
 """
 
 
-async def test_an_invalid_configuration_of_the_scheduler(tmp_path: Path) -> None:
+async def test_the_message_for_an_invalid_scheduler_configuration_matches_the_manual(tmp_path: Path) -> None:
     valid = next(each.text for each in SCHEDULER if each.language == "yaml")
     path = tmp_path / "scheduler.yaml"
     path.write_text(valid.replace("podMaxBackoffSeconds: 5", "podMaxBackoffSeconds: 0"))

@@ -175,7 +175,7 @@ async def test_a_stop_under_anyio_completes_and_releases_the_leases(tmp_path):
 
 
 @pytest.mark.parametrize("handler", [signal.default_int_handler, lambda *_: sys.exit(1)])
-def test_a_signal_passes_the_boundary(handler):
+def test_a_signal_propagates_out_of_a_host_function(handler):
     before = signal.signal(signal.SIGINT, handler)
     try:
         with pytest.raises((KeyboardInterrupt, SystemExit)):

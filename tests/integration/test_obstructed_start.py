@@ -225,7 +225,9 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize("name", OBSTACLES)
-async def test_other_objects(tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str) -> None:
+async def test_a_cluster_starts_despite_obstructing_objects_and_warns(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, name: str
+) -> None:
     objects, reason = OBSTACLES[name]
     await store(tmp_path, *objects)
     async with whole(tmp_path) as cluster:
@@ -234,7 +236,7 @@ async def test_other_objects(tmp_path: Path, caplog: pytest.LogCaptureFixture, n
 
 
 @pytest.mark.long
-async def test_a_namespace_that_is_being_deleted_and_a_taken_address(
+async def test_a_cluster_starts_despite_a_terminating_namespace_and_an_allocated_ip(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     held = {"finalizers": ["example.com/held"]}
@@ -250,7 +252,9 @@ async def test_a_namespace_that_is_being_deleted_and_a_taken_address(
         assert "already allocated" in warnings(caplog)
 
 
-async def test_objects_whose_key_is_lost(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_cluster_starts_despite_objects_whose_encryption_key_is_lost(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     encryption = f"""
 apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration

@@ -160,7 +160,9 @@ def new_uvloop() -> asyncio.AbstractEventLoop:
 @pytest.mark.parametrize(
     "served", [published_port, passage, pages, dns, etcd, pytest.param(api_server, marks=pytest.mark.long)]
 )
-def test_a_reset_at_any_moment(served: Served, loop, caplog: pytest.LogCaptureFixture):
+def test_a_connection_reset_at_any_moment_logs_no_error(
+    served: Served, loop, caplog: pytest.LogCaptureFixture
+):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
 

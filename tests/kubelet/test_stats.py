@@ -76,7 +76,7 @@ def test_a_sum_covers_what_was_measured():
     assert sum_usage(parts) == CpuUsage(7, 3, 3)
 
 
-async def test_a_runtime_that_is_down():
+async def test_stats_report_an_error_while_the_runtime_is_down():
     pages = StatsHandler(node(Runtime()), PODS.copy, tuple)
     with pytest.raises(
         RuntimeServiceError, match="Internal Error: failed to list pod stats: the runtime is down"

@@ -18,7 +18,7 @@ def test_a_sub_path_that_escapes_the_volume_is_rejected(path: str):
         resolve_sub_path(VolumeMount(name="v", sub_path_expr="$(A)"), {"A": path})
 
 
-def test_sub_paths():
+def test_sub_paths_are_resolved():
     assert resolve_sub_path(VolumeMount(name="v"), {}) == ""
     assert resolve_sub_path(VolumeMount(name="v", sub_path="a/b..c"), {}) == "a/b..c"
     assert resolve_sub_path(VolumeMount(name="v", sub_path_expr="a/$(B)"), {"B": "c"}) == "a/c"

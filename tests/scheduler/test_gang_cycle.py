@@ -325,7 +325,7 @@ BAD = {
 
 
 @pytest.mark.parametrize(("spec", "why"), BAD.values(), ids=BAD)
-def test_the_pods_of_a_group_have_much_in_common(spec, why):
+def test_the_pods_of_a_group_must_share_their_scheduling_settings(spec, why):
     place = Place(4)
     place.put(group(1))
     other = member(node_name="n0", **spec)

@@ -215,7 +215,7 @@ def test_random_values_versions_heartbeats_and_a_lease_give_no_false_alarm() -> 
 
 
 @pytest.mark.long
-def test_an_operator_that_never_settles_after_a_fault() -> None:
+def test_an_operator_that_never_settles_after_a_fault_is_a_finding() -> None:
     async def restless(client: Client) -> None:
         is_new = await put(client, "first")
         for count in () if is_new else itertools.count():
@@ -289,7 +289,9 @@ def test_a_field_that_differs_after_unrelated_faults_is_named_with_its_flag() ->
     ids=["correct", "a timeout", "any error"],
 )
 @pytest.mark.parametrize("verb", ["get", "list"])
-def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], trials: list[str]) -> None:
+def test_mistaking_an_error_for_not_found_is_a_finding(
+    verb: str, mistaken: set[int], trials: list[str]
+) -> None:
     async def exists(client: Client) -> bool:
         try:
             if verb == "list":
@@ -316,7 +318,7 @@ def test_an_error_that_is_taken_for_not_found(verb: str, mistaken: set[int], tri
 
 
 @pytest.mark.long
-def test_a_read_that_only_the_clean_up_mistakes() -> None:
+def test_a_failed_read_that_only_the_cleanup_mishandles_is_a_finding() -> None:
     async def operator(client: Client) -> None:
         await client.wait_for("cm", "order", lambda _: True, timeout=None)
         await put(client, "part")

@@ -23,7 +23,7 @@ async def order(client: Client) -> None:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize("forgets", [False, True])
-def test_an_operator_that_polls(forgets: bool, jobs: int) -> None:
+def test_an_operator_that_polls_is_waited_for(forgets: bool, jobs: int) -> None:
     async def operator(client: Client) -> None:
         has_created = False
         while True:

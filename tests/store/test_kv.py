@@ -18,7 +18,7 @@ from kube.store.kv import ALL_KEYS_END, prefix_end
         pytest.param(b"", ALL_KEYS_END, id="every key"),
     ],
 )
-def test_prefix_end(prefix: bytes, end: bytes) -> None:
+def test_the_end_of_a_prefix_range_is_computed(prefix: bytes, end: bytes) -> None:
     assert prefix_end(prefix) == end
 
 

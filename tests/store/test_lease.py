@@ -35,7 +35,7 @@ def leader(now: Now) -> Lessor:
         pytest.param(1, 10, LeaseExistsError, id="twice"),
     ],
 )
-def test_grants_that_are_refused(leader: Lessor, lease: int, ttl: int, error: type[StoreError]) -> None:
+def test_invalid_grants_are_rejected(leader: Lessor, lease: int, ttl: int, error: type[StoreError]) -> None:
     leader.grant(1, 10)
     with pytest.raises(error):
         leader.grant(lease, ttl)

@@ -95,7 +95,7 @@ def test_a_change_that_etcd_refuses_is_refused(
         ),
     ],
 )
-def test_changes_of_the_table(
+def test_membership_changes_update_the_table(
     table: MemberTable, wanted: ConfChange, members: tuple[MemberInfo, ...], removed: tuple[int, ...]
 ) -> None:
     assert table.with_change(wanted) == MemberTable(members, removed)

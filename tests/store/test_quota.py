@@ -110,7 +110,7 @@ def test_corrupt_refuses_every_write(request_: object) -> None:
         pytest.param(Alarm(3, AlarmType.NOSPACE), [], id="one that is not raised"),
     ],
 )
-def test_which_alarms_are_disarmed(wanted: Alarm, gone: list[Alarm]) -> None:
+def test_only_the_requested_alarms_are_disarmed(wanted: Alarm, gone: list[Alarm]) -> None:
     raised = (Alarm(1, AlarmType.NOSPACE), Alarm(1, AlarmType.CORRUPT), Alarm(2, AlarmType.NOSPACE))
     made = machine(*reversed(raised))
     assert made.alarms == raised

@@ -46,7 +46,7 @@ DEL_A, DEL_ALL, DEL_AB = DeleteRange(b"a"), DeleteRange(b"\0", b"\0"), DeleteRan
         pytest.param(Txn(success=(Range(b"a"),) * 128), id="as many ops as may be"),
     ],
 )
-def test_valid_txns(txn: Txn) -> None:
+def test_valid_txns_are_accepted(txn: Txn) -> None:
     check_txn(txn, 128)
 
 
@@ -89,7 +89,7 @@ def test_valid_txns(txn: Txn) -> None:
         ),
     ],
 )
-def test_txns_that_are_refused(txn: Txn, error: type[StoreError]) -> None:
+def test_invalid_txns_are_rejected(txn: Txn, error: type[StoreError]) -> None:
     with pytest.raises(error):
         check_txn(txn, 128)
 
@@ -116,7 +116,7 @@ def test_an_operand_must_have_the_type_of_its_target(target: CompareTarget, oper
         pytest.param(Put(b"k", b"v", 7, ignore_lease=True), LeaseProvidedError, id="a lease to ignore"),
     ],
 )
-def test_puts_that_are_refused(put: Put, error: type[StoreError]) -> None:
+def test_invalid_puts_are_rejected(put: Put, error: type[StoreError]) -> None:
     with pytest.raises(error):
         check_put(put)
 
@@ -130,7 +130,7 @@ def test_puts_that_are_refused(put: Put, error: type[StoreError]) -> None:
         pytest.param(Txn(failure=(Txn(success=(DEL_A,)),)), True, id="a nested delete"),
     ],
 )
-def test_whether_a_txn_writes(txn: Txn, writes: bool) -> None:
+def test_a_txn_is_classified_as_writing_or_read_only(txn: Txn, writes: bool) -> None:
     assert has_writes(txn) is writes
 
 

@@ -53,7 +53,9 @@ async def test_spans_are_exported_over_grpc(grpc_collector: Collector):
 
 
 @pytest.mark.parametrize(("status", "kept"), [(503, True), (400, False)])
-async def test_a_receiver_that_fails(collector: Collector, exporting, status: int, kept: bool):
+async def test_a_failed_export_is_retried_or_dropped_by_its_status(
+    collector: Collector, exporting, status: int, kept: bool
+):
     collector.status = status
     exporting[0].add(span("first"))
     await collector.until(lambda: collector.requests)
@@ -74,7 +76,9 @@ def either(request: pytest.FixtureRequest, collector: Collector, grpc_collector:
     return collector if request.param == "http" else grpc_collector
 
 
-async def test_environment_variables(either: Collector, monkeypatch: pytest.MonkeyPatch):
+async def test_environment_variables_configure_the_exporter(
+    either: Collector, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "X-Scope-OrgID=team-a, authorization = Basic%20YQ==")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
     monkeypatch.setenv("OTEL_RESOURCE_ATTRIBUTES", "k8s.cluster.name=caf%C3%A9,service.name=other")
@@ -130,7 +134,7 @@ async def test_a_retry_waits_as_long_as_the_receiver_asks(
 @pytest.mark.parametrize(
     ("value", "seconds"), [("Fri, 01 Jan 2027 00:01:00 GMT", 60), ("soon", 0), ("²", 0), ("", 0)]
 )
-def test_retry_after_that_is_no_number(value: str, seconds: float):
+def test_a_retry_after_that_is_no_number_is_handled(value: str, seconds: float):
     assert _parse_retry_after({"Retry-After": value, "Date": "Fri, 01 Jan 2027 00:00:00 GMT"}) == seconds
 
 
@@ -179,7 +183,7 @@ SCHEMES = "none, dns, unix, unix-abstract, http, or https."
         ("endpiont: x", "endpiont: there is no such field: did you mean endpoint?"),
     ],
 )
-def test_the_configuration(text: str, error: str):
+def test_the_tracing_configuration_is_validated(text: str, error: str):
     head = "apiVersion: apiserver.config.k8s.io/v1beta1\nkind: TracingConfiguration\n"
     try:
         read(f"{head}{text}".encode(), "tracing.yaml")

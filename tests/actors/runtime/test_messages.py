@@ -207,7 +207,7 @@ class Server(Actor[Get]):
         raise ValueError("broken later")
 
 
-async def test_an_ask_is_answered_with_what_the_handler_returns(system):
+async def test_an_ask_returns_the_result_of_the_handler(system):
     ref = await system.start(Server, name="server")
     assert await ref.ask(Get("a"), timeout=60) == "1"
     assert await ref.ask(Get("later"), timeout=60) == "1"
@@ -333,7 +333,7 @@ async def test_the_deadline_covers_the_wait_for_room(system):
     assert seen == [1]
 
 
-async def test_asks_that_wait_for_room_are_answered_in_turn(system):
+async def test_asks_that_wait_for_mailbox_space_are_answered_in_order(system):
     gate = asyncio.Event()
 
     class Gated(Actor):

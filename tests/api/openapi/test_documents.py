@@ -161,7 +161,7 @@ class TestV2:
         for name, schema in definitions.items():
             assert schema.tree() == document["definitions"][name], name
 
-    def test_protobuf_operations(self, openapi: OpenAPIDocumentBuilder) -> None:
+    def test_the_protobuf_document_has_the_operations(self, openapi: OpenAPIDocumentBuilder) -> None:
         decoded = Decoder(openapi.get_v2_protobuf_document().body)
         paths = {entry.text(1): entry.one(2) for entry in decoded.one(8).every(2)}
         patch = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"].one(8)
@@ -247,7 +247,7 @@ class Decoder:
         return found
 
 
-def test_varints() -> None:
+def test_varints_are_encoded() -> None:
     for number in (0, 1, 127, 128, 300, 16383, 16384, 2**31, 2**63):
         assert Decoder.varint(encode_varint(number), 0) == (number, len(encode_varint(number)))
     assert encode_bytes_field(1, b"ab") == b"\x0a\x02ab"

@@ -99,7 +99,7 @@ def test_actions_and_kinds() -> None:
     assert found("Pod", "/eviction")["post"].body == ("policy/v1", "Eviction")
 
 
-def test_what_a_delete_returns() -> None:
+def test_delete_operations_declare_their_response_type() -> None:
     assert found("Pod", "/pods/{name}")["delete"].responses[0] == (200, ("core/v1", "Pod"))
     assert found("ConfigMap", "/configmaps/{name}")["delete"].responses[0] == (200, ("meta/v1", "Status"))
 

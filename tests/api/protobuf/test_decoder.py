@@ -162,7 +162,7 @@ def test_bytes_in_maps():
     ],
     ids=lambda value: value["kind"] if isinstance(value, dict) else "",
 )  # fmt: skip
-def test_other_shapes(api_version, package, tree):
+def test_other_message_shapes_are_decoded(api_version, package, tree):
     found = json.loads(to_json(envelope(api_version, tree["kind"], message(package, tree["kind"], tree))))
     assert found == {"apiVersion": api_version, **tree}
 

@@ -70,7 +70,7 @@ def test_a_list_has_the_messages_of_its_items():
     assert_same(protobuf_to_json(before + items + after), json.loads(head) | {"items": [item] * 2})
 
 
-def test_a_frame_of_a_watch():
+def test_a_watch_frame_is_encoded():
     obj = json_to_protobuf(json.dumps(POD).encode())
     frame = encode_watch_event("ADDED", obj)
     assert unpack(">I", frame[:4]) == (len(frame) - 4,)

@@ -21,7 +21,7 @@ trees = st.recursive(
 
 
 @given(trees, st.sampled_from([None, 1]), st.booleans())
-def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
+def test_both_json_readers_agree_with_the_standard_library(tree, indent, ascii_only):
     text = json.dumps(tree, indent=indent, ensure_ascii=ascii_only).encode()
     assert jsontext.parse_json(text) == tree
     assert jsontext.to_plain_dicts_and_numbers(jsontext.parse_json_losslessly(text)) == tree

@@ -80,7 +80,7 @@ def test_a_configuration_is_merged_into_the_live_object(live, applied, merged):
         ("abcde", "ec", "abdec"),
     ],
 )
-def test_the_order_of_items(live, applied, merged):
+def test_a_merge_keeps_the_expected_order_of_items(live, applied, merged):
     """Applied items have the applied order. The others stay where they are among them."""
     result = merge_applied_into_live(ROOT, {"items": items(live)}, {"items": items(applied)})
     assert "".join(item["name"] for item in result["items"]) == merged

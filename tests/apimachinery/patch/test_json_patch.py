@@ -240,7 +240,7 @@ def at(tree, pointer):
 
 
 @given(trees, st.data())
-def test_laws_of_the_operations(tree, data):
+def test_patch_operations_obey_their_algebraic_laws(tree, data):
     frozen = json.dumps(tree)
     pointer = data.draw(st.sampled_from(list(pointers(tree))))
     value = at(tree, pointer)
@@ -265,7 +265,7 @@ def test_laws_of_the_operations(tree, data):
 
 
 @given(trees, trees)
-def test_equality_is_that_of_the_text(left, right):
+def test_equality_is_that_of_json(left, right):
     canonical = [json.dumps(tree, sort_keys=True) for tree in (left, right)]
     assert json_patch.json_values_equal(left, right) is (canonical[0] == canonical[1])
     assert json_patch.json_values_equal(left, copy.deepcopy(left))

@@ -84,7 +84,7 @@ async def test_only_plugins_that_handle_the_request_are_called(log, ctx, operati
     assert bool(log) is asked
 
 
-async def test_a_plug_in_names_the_subresources_that_it_looks_at(log, ctx):
+async def test_a_plugin_names_the_subresources_that_it_handles(log, ctx):
     plugin = Plugin("a", log)
     plugin.subresources = frozenset(("", "scale"))
     chain = AdmissionChain([plugin])
@@ -163,7 +163,7 @@ async def test_a_plug_in_is_only_counted_while_no_object_configures_it(log, ctx)
     assert counts == ["4", "4"]
 
 
-async def test_a_plug_in_that_need_not_wait_answers_without_a_coroutine(ctx):
+async def test_a_plugin_that_need_not_wait_returns_without_a_coroutine(ctx):
     class Quick(Plugin):
         def admit(self, ctx):
             return replace(ctx.object, data={"quick": ""})

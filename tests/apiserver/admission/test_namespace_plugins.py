@@ -389,7 +389,7 @@ async def test_quota_scopes_select_pods(api, scope, charged):
     assert await used(api) == {"pods": "1" if charged else "0"}
 
 
-async def test_other_objects_are_counted(api):
+async def test_a_quota_counts_other_objects(api):
     hard = {
         name: Quantity("1")
         for name in ("configmaps", "count/configmaps", "services.nodeports", "persistentvolumeclaims")

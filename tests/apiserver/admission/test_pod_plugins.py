@@ -96,7 +96,7 @@ async def test_automount_settings_decide_whether_the_token_is_mounted(api, of_po
     assert bool(made.spec.volumes) is mounted
 
 
-async def test_a_container_s_own_mount_stays(api):
+async def test_a_containers_own_token_mount_stays(api):
     own = Container(name="a", image="i", volume_mounts=(VolumeMount(name="v", mount_path=TOKEN),))
     volume = Volume(name="v", secret=SecretVolumeSource(secret_name="s"))
     made = await api.create(pod(containers=(own, Container(name="b", image="i")), volumes=(volume,)))
@@ -210,7 +210,7 @@ async def test_a_pod_gets_the_global_default_priority_class(api):
     )
 
 
-async def test_priorities_that_are_refused(api):
+async def test_invalid_priorities_are_rejected(api):
     message = await refused(api.create(pod(priority_class_name="none")))
     assert message == 'pods "p" is forbidden: no PriorityClass with name none was found'
     message = await refused(api.create(pod(priority=5)))

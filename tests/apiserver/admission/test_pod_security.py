@@ -179,7 +179,7 @@ def violations(level, annotations, pod, version="latest"):
     return describe_violations(PodSecurityLevelVersion(level, version).find_violations(annotations, pod))
 
 
-def test_profiles_by_annotation():
+def test_security_profiles_in_annotations_are_checked():
     key = "container.apparmor.security.beta.kubernetes.io/c"
     assert violations("baseline", {key: "runtime/default"}, spec()) == ""
     said = violations("baseline", {key: "unconfined"}, spec())
@@ -290,7 +290,7 @@ async def test_a_pod_that_violates_the_enforced_level_is_denied(api):
     )
 
 
-async def test_templates_are_warned_of(api):
+async def test_templates_get_pod_security_warnings(api):
     await labelled(api, enforce="baseline", warn="baseline", warn_version="v1.30")
     template = PodTemplateSpec(metadata=ObjectMeta(labels={"a": "b"}), spec=spec(PRIVILEGED))
     selector = LabelSelector(match_labels={"a": "b"})
@@ -334,7 +334,7 @@ async def test_a_stricter_namespace_label_warns_about_existing_pods(api):
     assert api.warnings == []
 
 
-async def test_an_update_of_a_pod_that_was_there_before(api):
+async def test_an_update_of_an_existing_pod_is_checked(api):
     made = await api.create(pod(PRIVILEGED))
     await labelled(api, enforce="baseline")
     held = await api.update(replace(made, metadata=replace(made.metadata, labels={"a": "b"})))

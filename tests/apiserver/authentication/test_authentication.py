@@ -157,7 +157,7 @@ async def test_errors_of_all_token_authenticators_are_kept():
         )
 
 
-def test_a_service_account_is_a_user_of_three_groups():
+def test_a_service_account_user_is_in_three_groups():
     user = service_account_user("ns", "robot", "u-1")
     assert (user.username, user.uid) == ("system:serviceaccount:ns:robot", "u-1")
     assert user.groups == ("system:serviceaccounts", "system:serviceaccounts:ns", "system:authenticated")

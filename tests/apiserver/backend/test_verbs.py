@@ -333,7 +333,7 @@ class TestAdmission:
         assert {attributes.name for attributes in plugin.validated} == {""}
 
     @pytest.mark.parametrize(("own", "manager"), [("", "kubectl"), ("me", "me")])
-    async def test_a_write_has_the_manager_that_its_options_name_or_its_program(
+    async def test_a_write_has_the_field_manager_of_its_options_or_else_of_its_program(
         self, verbs, server, plugin, own, manager
     ):
         row, options = server.row("configmaps"), RequestOptions(field_manager=own)
@@ -355,7 +355,7 @@ class TestAdmission:
         assert result.object.metadata.owner_references == (owner,)
         assert len(warnings) == 1
 
-    async def test_a_deprecated_resource_says_what_to_use_instead(self, call, server):
+    async def test_a_deprecated_resource_names_its_replacement(self, call, server):
         server.install("endpoints")
         warnings: list[str] = []
         await call("list", plural="endpoints", warnings=warnings)

@@ -96,7 +96,7 @@ class TestReads:
             "message": "too many errors, the list is truncated",
         }
 
-    async def test_a_key_that_is_no_text(self, api, store):
+    async def test_a_corrupt_object_with_a_non_text_key_is_reported(self, api, store):
         await store.put(KEY + b"\xff", b"garbage")
         (cause,) = (await api.get(CONFIG_MAPS)).json["details"]["causes"]
         assert cause["field"] == KEY.decode() + "\\xff"

@@ -133,7 +133,7 @@ def test_invalid_query_parameters_are_rejected(verb, query, code, message):
         ("x" * 200, "x" * 128),
     ],
 )
-def test_a_user_agent_names_the_manager(agent, manager):
+def test_the_user_agent_gives_the_field_manager(agent, manager):
     assert field_manager_from_user_agent(agent) == manager
 
 

@@ -162,7 +162,7 @@ async def test_a_core_event_is_also_served_by_the_events_group(api):
     assert listed == seen
 
 
-async def test_the_newer_api_is_stricter(api):
+async def test_the_events_api_validates_more_strictly(api):
     about = ObjectReference(kind="Pod", name="p", namespace="default")
     new = events_v1.Event(metadata=meta(), regarding=about, reason="R", note="n", type="Normal")
     with pytest.raises(ApiError) as refused:

@@ -139,7 +139,7 @@ class TestGenerateName:
         result = await resource.create(ctx, config_map("", generate_name="web-"))
         assert result.object.metadata.name == "web-2"
 
-    async def test_eight_names_are_tried(self, resource, ctx, config_map):
+    async def test_name_generation_tries_eight_times(self, resource, ctx, config_map):
         await resource.create(ctx, config_map("web-1"))
         resource.strategy.given = ["1"] * 20
         message = 'configmaps "web-1" already exists, the server was not able to generate a unique name for the object'

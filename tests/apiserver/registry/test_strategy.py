@@ -62,7 +62,7 @@ def test_kinds_without_status_or_generation(server, ctx):
     assert plain.prepare_for_update(ctx, obj, ConfigMap(metadata=ObjectMeta(name="a"))) is obj
 
 
-def test_differs_outside_status():
+def test_changes_outside_the_status_are_detected():
     assert not differs_outside_status(deployment(status=STATUS), deployment())
     assert differs_outside_status(deployment(spec=SPEC), deployment())
     assert differs_outside_status(ConfigMap(data={"x": "y"}), ConfigMap())

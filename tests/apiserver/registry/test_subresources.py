@@ -123,7 +123,7 @@ class TestScale:
         await scale.update(ctx, "d", replicas(5), validate=validate)
         assert seen == [(Scale, 5, 2)]
 
-    def test_a_map_is_a_selector_too(self):
+    def test_a_label_map_is_converted_to_a_scale_selector(self):
         obj = ReplicationController()
         obj = replace(obj, spec=replace(obj.spec, selector={"b": "2", "a": "1"}))
         assert build_scale(obj).status.selector == "a=1,b=2"

@@ -166,7 +166,7 @@ async def test_a_job_may_have_a_manual_selector(api):
     assert made.spec.template.metadata.labels == LABELS
 
 
-async def test_deleting_a_job_without_a_policy_orphans_and_says_so(api):
+async def test_deleting_a_job_without_a_policy_orphans_its_pods_with_a_warning(api):
     await api.create(job())
     answer = await api.delete(Job, "w")
     assert answer.metadata.finalizers == ("orphan",)

@@ -142,7 +142,7 @@ class TestLists:
         result = await cacher.get_list(ListOptions())
         assert result.resource_version == str(await store.current_revision())
 
-    async def test_a_limited_list_goes_on_where_it_stopped(self, cacher, fill):
+    async def test_a_limited_list_continues_where_it_stopped(self, cacher, fill):
         await fill("a/1", "a/2", "b/3")
         first = await cacher.get_list(ListOptions(limit=2))
         assert (names(first), first.remaining) == (["1", "2"], 1)
@@ -234,7 +234,7 @@ class TestWatch:
         last = sink.events[-1].entry.object.metadata
         assert (last.labels, last.resource_version) == ({"app": "web", "more": "1"}, str(gone.revision))
 
-    async def test_a_selector_over_forgotten_history(self, cacher, fill, label, sink):
+    async def test_a_watch_with_a_selector_reads_history_beyond_the_cache(self, cacher, fill, label, sink):
         (made,) = await fill("a")
         await label("a", app="web")
         await label("a", app="db")
@@ -252,7 +252,7 @@ class TestWatch:
         ],
         ids=["namespace", "name", "other namespace", "no namespace has this name"],
     )
-    async def test_the_scope_of_a_watch(self, cacher, fill, sink, selection, wanted):
+    async def test_a_watch_is_limited_to_its_scope(self, cacher, fill, sink, selection, wanted):
         await cacher.watch(WatchOptions(selection=selection), sink)
         await fill("a/1", "b/1", "a/2")
         assert sink.seen == wanted
@@ -278,7 +278,7 @@ class TestWatch:
         await cacher.watch(WatchOptions(resource_version=str(gone.revision)), sink)
         assert sink.seen == []
 
-    async def test_a_change_in_the_revision_that_is_compacted_is_not_taken_for_an_addition(
+    async def test_an_update_in_the_compacted_revision_is_not_taken_for_an_addition(
         self, cacher, store, fill, label, sink
     ):
         made = await fill("a", "b")
@@ -288,7 +288,7 @@ class TestWatch:
         with pytest.raises(ApiError, match="too old resource version: "):
             await cacher.watch(WatchOptions(resource_version=str(made[1].revision)), sink)
 
-    async def test_an_addition_in_the_revision_that_is_compacted_is_known_to_be_one(
+    async def test_an_addition_in_the_compacted_revision_is_delivered_as_added(
         self, cacher, store, fill, sink
     ):
         made = await fill("a", "b")
@@ -487,7 +487,7 @@ class TestTrouble:
         await fill("c")
         assert (sink.seen, sink.ends) == ([("ADDED", "a"), ("ADDED", "b"), ("ADDED", "c")], [])
 
-    async def test_what_the_store_has_compacted_meanwhile_is_listed_anew(
+    async def test_a_cache_relists_after_the_store_has_compacted_its_revision(
         self, cacher, store, fill, sink, key
     ):
         await cacher.watch(WatchOptions(), sink)

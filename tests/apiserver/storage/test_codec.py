@@ -52,7 +52,7 @@ def test_a_short_object_after_a_long_one() -> None:
         (CustomResourceDefinition, (b'"status":{"conditions":null',)),
     ],
 )
-def test_empty_lists_that_clients_see_as_null(kind: Any, nulls: tuple[bytes, ...]) -> None:
+def test_empty_lists_are_encoded_as_null_where_clients_expect_it(kind: Any, nulls: tuple[bytes, ...]) -> None:
     codec, obj = Codec(ObjectHandler(kind)), kind(metadata=ObjectMeta(name="a"))
     value = codec.encode(obj)
     assert all(null in value for null in nulls)

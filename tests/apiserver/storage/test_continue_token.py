@@ -97,5 +97,5 @@ def test_a_resource_version_is_a_number_of_64_bits(text, why):
     assert caught.value.message.endswith(why)
 
 
-def test_resource_versions():
+def test_resource_versions_are_parsed():
     assert [parse_revision(text) for text in ("", "0", "17", str(2**64 - 1))] == [0, 0, 17, 2**64 - 1]

@@ -38,7 +38,7 @@ class TestEntry:
         entry = StoredObjectVersion(KEY, 7, with_resource_version(obj, 7), spaced)
         assert decode(ConfigMap, entry.encoded) == entry.object
 
-    def test_what_is_not_stored_is_encoded_once(self):
+    def test_an_unstored_object_is_encoded_once(self):
         entry = StoredObjectVersion(KEY, 7, config_map())
         assert entry.encoded is entry.encoded
 

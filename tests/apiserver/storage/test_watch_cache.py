@@ -107,7 +107,7 @@ def test_a_name_is_looked_up():
     assert select(cache, Selection(namespace="a", name="y")) == []
 
 
-def test_an_index_is_narrowed_by_the_residual_and_not_by_all_again():
+def test_an_index_lookup_is_filtered_only_by_the_remaining_selector():
     cache = make_cache()
     held = entry("a", "x", 1, "n1", app="web")
     cache.load_initial_entry(held)
@@ -188,7 +188,7 @@ class TestHistory:
         cache.load_initial_entry(entry("a", "p", 1))
         assert not cache.history
 
-    def test_clear_forgets_everything(self):
+    def test_clear_empties_the_cache(self):
         cache = make_cache()
         cache.put(entry("a", "p", 1, "n1"), 0.0)
         cache.clear()

@@ -64,7 +64,7 @@ async def test_a_callback_that_raises_is_reported_and_stops_no_other():
         assert log == ["same time", "later"]
 
 
-async def test_a_call_has_the_cause_of_whoever_armed_it():
+async def test_a_callback_inherits_the_cause_of_the_code_that_armed_it():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
         timers = TimerScheduler(clock, owner)

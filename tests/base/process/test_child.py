@@ -95,6 +95,6 @@ async def test_a_cancelled_start_leaves_no_pipe_open(monkeypatch, turns):
     assert [pipe.closed for pipe in (running.stdin, running.stdout, running.stderr)] == [True] * 3
 
 
-async def test_a_missing_program():
+async def test_a_missing_program_raises_an_error():
     with pytest.raises(FileNotFoundError):
         await start_process("no-such-program")

@@ -14,7 +14,7 @@ def test_varints_are_encoded_and_decoded(number):
     assert (to_signed(unsigned), end) == (number, len(data))
 
 
-def test_fields_in_their_order():
+def test_fields_are_decoded_in_order():
     data = b"\x08\x96\x01" + b"\x12\x02ab" + b"\x1d\x01\x00\x00\x00" + b"\x08\x01"
     assert list(iter_fields(data)) == [(1, 150), (2, b"ab"), (3, b"\x01\x00\x00\x00"), (1, 1)]
 

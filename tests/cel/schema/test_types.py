@@ -52,7 +52,7 @@ def test_the_maximum_size_of_a_value_follows_from_its_schema(schema: dict[str, A
     assert declared.max_elements == length
 
 
-def test_what_expressions_cannot_see() -> None:
+def test_fields_that_expressions_cannot_access_are_hidden() -> None:
     unknown = {"x-kubernetes-preserve-unknown-fields": True}
     assert type_of(unknown) is None
     assert type_of({"type": "array", "items": unknown}) is None

@@ -171,7 +171,7 @@ class TestByDefault:
         with envtest(tmp_path_factory.mktemp("envtest")) as running:
             yield running
 
-    def test_there_is_only_an_api_server_and_no_warning_about_that(self, plane: Plane) -> None:
+    def test_only_the_api_server_runs_and_no_warning_says_so(self, plane: Plane) -> None:
         pod = plane.call("POST", PODS, POD)
         assert (pod["http"], pod["warning"]) == (201, None)
         assert "serviceAccountName" not in pod["spec"]

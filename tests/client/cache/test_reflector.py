@@ -68,7 +68,7 @@ def test_a_version_that_is_unavailable_is_listed_at_the_latest_at_once_and_only_
     assert again.after >= 0.8
 
 
-def test_a_version_from_the_future_is_unavailable_too(reflector):
+def test_a_future_resource_version_is_unavailable_too(reflector):
     synced(reflector)
     assert reflector.on_list_failed(
         errors.resource_version_too_large_error(20, 10, 1), 0

@@ -335,7 +335,7 @@ def test_secrets_are_not_shown():
     assert "hidden" not in repr(connection)
 
 
-async def test_get_raw(world):
+async def test_get_raw_returns_the_response_body(world):
     async def version(request: web.Request) -> web.StreamResponse:
         if request.path == "/version":
             return web.json_response({"major": "1"})
@@ -527,7 +527,7 @@ async def test_a_plugin_does_not_run_if_there_is_a_token(world, plugin):
     ],
     ids=["wants a terminal", "absent", "fails", "no answer", "other version", "unknown version"],
 )
-async def test_a_plugin_without_a_valid_result(world, plugin, changes, message):
+async def test_an_exec_plugin_without_a_valid_result_raises_an_error(world, plugin, changes, message):
     with pytest.raises(KubeconfigError, match=message):
         await world.client(exec=replace(plugin, **changes)).list(Pod)
 
@@ -563,7 +563,7 @@ def test_an_event_without_end_ends_the_stream(monkeypatch):
     assert "too large" in str(reader.error)
 
 
-async def test_a_client_by_kubeconfig(world, tmp_path):
+async def test_a_client_is_created_from_a_kubeconfig(world, tmp_path):
     config = kubeconfig.build_kubeconfig("c", world.server.url, ca=b"", token="secret", namespace="apps")
     kubeconfig.write(tmp_path / "config", config)
     async with Client.from_kubeconfig(tmp_path / "config") as client:

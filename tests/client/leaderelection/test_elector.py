@@ -170,7 +170,7 @@ async def test_the_first_candidate_leads_and_renews(world):
     assert set(verbs[2:]) == {"update"}
 
 
-async def test_a_leader_that_stands_down_is_followed_at_once(world):
+async def test_a_leader_that_steps_down_is_replaced_at_once(world):
     world.run("a", 1)
     await settle()
     second = world.run("b", 2)
@@ -184,7 +184,7 @@ async def test_a_leader_that_stands_down_is_followed_at_once(world):
     assert world.log == ["a became leader", "a stopped leading", "b became leader"]
 
 
-async def test_a_leader_that_dies_is_followed_when_the_lease_has_run_out(world):
+async def test_a_leader_that_dies_is_replaced_when_the_lease_expires(world):
     world.run("a", 1, ElectionConfig(release_on_cancel=False))
     await settle()
     world.run("b", 2)

@@ -252,7 +252,7 @@ NODES = [node(f"n{i}") for i in range(4)]
         pytest.param(1, [pod(f"p{i}", f"n{i}") for i in range(4)], [], id="done"),
     ],
 )
-def test_rolling_update(unavailable, pods, deleted):
+def test_a_rolling_update_replaces_old_pods(unavailable, pods, deleted):
     plan = plan_rolling_update(view(daemon_set(unavailable=unavailable), NODES, pods))
     assert (names(plan.delete), plan.create) == (deleted, [])
 
@@ -323,7 +323,7 @@ def test_available_only_after_min_ready_seconds():
     assert (status.number_ready, status.number_available) == (1, 0)
 
 
-def test_a_revision_brings_its_template_back():
+def test_a_revision_restores_its_template():
     one = daemon_set()
     patch = build_template_restore_patch(one)
     revision = new_revision(one, patch, 4)

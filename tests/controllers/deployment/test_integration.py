@@ -79,7 +79,7 @@ async def completes(cluster, image, replicas):
     return await condition_becomes(cluster, "Progressing", "True", "NewReplicaSetAvailable")
 
 
-async def test_first_rollout(running):
+async def test_a_first_rollout_creates_the_replica_set_and_its_pods(running):
     await running.client.create(deployment())
     await running.pods_become(3)
     created = (await sets(running))["web:1"]
@@ -233,7 +233,7 @@ async def test_a_stalled_rollout_is_reported_after_the_progress_deadline(running
 
 
 @pytest.mark.long
-async def test_a_thousand_replicas(running):
+async def test_a_deployment_reaches_a_thousand_replicas(running):
     await running.client.create(deployment(replicas=1000))
     await running.pods_become(1000)
     await completes(running, "web:1", 1000)

@@ -130,7 +130,7 @@ def test_a_failure_of_the_new_replica_set_is_reported_until_it_ends():
         pytest.param(True, "ProgressDeadlineExceeded", ("True", "ProgressDeadlineExceeded"), id="too-late"),
     ],
 )
-def test_paused_conditions(paused, before, wanted):
+def test_a_paused_deployment_has_the_paused_condition(paused, before, wanted):
     was = deployment(conditions=(progressing(before),))
     found = update_paused_condition(replace(was, spec=replace(was.spec, paused=paused)), NOW)
     assert [(each.status, each.reason) for each in found] == [wanted]

@@ -116,12 +116,12 @@ def test_the_history_does_not_grow_without_bound():
         pytest.param(None, [old("a", 1)], [], id="no-limit"),
     ],
 )
-def test_history_to_delete(limit, sets, names):
+def test_old_replica_sets_beyond_the_history_limit_are_selected(limit, sets, names):
     assert [
         each.metadata.name for each in find_replica_sets_to_delete(deployment(limit=limit), sets)
     ] == names
 
 
-def test_next_revision():
+def test_the_next_revision_follows_the_highest():
     assert next_revision([]) == 1
     assert next_revision([old("a", 3), old("b", 1)]) == 4

@@ -291,7 +291,7 @@ def test_recreate_scales_down_all_active_replica_sets():
         pytest.param([replica_set("a", 0)], ["Running"], True, id="running"),
     ],
 )
-def test_old_pods_running(old, phases, running):
+def test_running_old_pods_are_detected(old, phases, running):
     pods = [Pod(metadata=meta(phase.lower()), status=PodStatus(phase=phase)) for phase in phases]
     assert are_old_pods_running(old, pods) is running
 

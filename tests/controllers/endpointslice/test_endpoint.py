@@ -108,7 +108,7 @@ def test_endpoints_are_split_by_ip_family():
     ],
     ids=["running", "no address", "ended", "terminating"],
 )
-def test_which_pods_are_endpoints(candidate, included):
+def test_only_eligible_pods_are_endpoints(candidate, included):
     assert should_pod_be_in_endpoints(candidate, include_terminating=True) is included
 
 
@@ -168,7 +168,7 @@ def test_the_sync_delay_grows_with_the_size_of_the_service():
     assert [compute_sync_delay(count) for count in (0, 100, 1000, 100_000)] == [0.05, 0.1, 0.55, 1.0]
 
 
-def test_trigger_times():
+def test_trigger_times_are_computed():
     times = TriggerTimeTracker()
     web = replace(service(), metadata=replace(service().metadata, creation_timestamp="2026-01-01T00:00:00Z"))
     first = [pod("a", since="2026-01-01T00:00:05Z")]

@@ -144,7 +144,7 @@ def test_a_terminating_service_gets_no_new_slices():
     assert not plan_slices(going, "IPv4", {PORTS: [endpoint(1)]}, ())
 
 
-def test_labels_are_the_services_and_our_own():
+def test_slices_have_the_labels_of_the_service_and_the_controller():
     assert build_endpoint_slice_labels(WEB) == {
         "tier": "front",
         SERVICE_NAME: "web",

@@ -116,7 +116,7 @@ def test_indexes_find_dependents_without_a_walk():
         pytest.param("ReplicaSet", "apps", "u2", False, id="made-again"),
     ],
 )
-def test_owner_of(kind, group, uid, found):
+def test_the_owner_of_a_dependent_is_found(kind, group, uid, found):
     cache = Indexer()
     owner = replace(OWNER, metadata=replace(OWNER.metadata, uid=uid))
     cache.put(owner)

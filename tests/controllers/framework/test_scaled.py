@@ -14,7 +14,7 @@ from kube.controllers.framework.scaled import resolve_int_or_percent
         pytest.param("1%", 1, 1, 0, id="little"),
     ],
 )
-def test_scaled_value(value, whole, up, down):
+def test_a_percentage_is_scaled_to_a_value(value, whole, up, down):
     assert resolve_int_or_percent(value, whole, round_up=True) == up
     assert resolve_int_or_percent(value, whole, round_up=False) == down
 

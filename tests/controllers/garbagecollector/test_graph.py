@@ -128,7 +128,7 @@ def test_an_absent_owner_is_removed_and_its_dependents_are_queued(graph):
     assert graph.mark_object_absent(identity) == []
 
 
-def test_dependents_that_disagree_about_an_owner(graph):
+def test_dependents_may_disagree_about_an_owner(graph):
     see(graph, "a", reference("owner"))
     see(graph, "b", reference("owner", kind="Secret"))
     first = graph.nodes["uid-owner"].identity

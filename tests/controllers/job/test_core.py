@@ -223,7 +223,7 @@ def test_a_replaced_index_takes_its_failures_over_and_waits():
         pytest.param(50, 0, 600, id="at-most-10-minutes"),
     ],
 )
-def test_remaining_backoff(failures, since, left):
+def test_the_remaining_backoff_is_computed(failures, since, left):
     assert remaining_backoff(failures, NOW - since, NOW) == pytest.approx(left)
 
 

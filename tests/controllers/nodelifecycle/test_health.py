@@ -131,7 +131,7 @@ def test_conditions_become_unknown():
         ),
     ],
 )
-def test_no_schedule_taints(of, add, remove):
+def test_node_conditions_map_to_no_schedule_taints(of, add, remove):
     to_add, to_remove = plan_no_schedule_taints(of)
     assert ([taint.key for taint in to_add], [taint.key for taint in to_remove]) == (add, remove)
 
@@ -186,11 +186,11 @@ async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
         (0, 0, NORMAL),
     ],
 )
-def test_zone_states(ready, unhealthy, state):
+def test_the_zone_state_follows_its_nodes(ready, unhealthy, state):
     assert compute_zone_disruption_state([True] * ready + [False] * unhealthy, EvictionRates()) == state
 
 
-def test_rates_by_state():
+def test_the_eviction_rate_follows_the_zone_state():
     rates = EvictionRates()
     assert [
         rates.rate_for_zone(NORMAL, 10),

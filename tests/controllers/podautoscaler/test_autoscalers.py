@@ -91,7 +91,7 @@ BOUNDS = {
 
 
 @pytest.mark.parametrize(("before", "after", "message"), BOUNDS.values(), ids=BOUNDS)
-async def test_bounds_need_no_metrics(cluster, before, after, message):
+async def test_replica_bounds_apply_without_metrics(cluster, before, after, message):
     await start(cluster)
     await deployment(cluster, before)
     await autoscaler(cluster, min_replicas=2)
@@ -191,7 +191,7 @@ NO_SCALES = {
 
 
 @pytest.mark.parametrize(("target", "message"), NO_SCALES.values(), ids=NO_SCALES)
-async def test_the_target_may_have_no_scale(cluster, target, message):
+async def test_a_target_without_a_scale_subresource_is_reported(cluster, target, message):
     await start(cluster)
     await autoscaler(cluster, target=target)
     await condition(cluster, "AbleToScale", "FailedGetScale")

@@ -158,7 +158,7 @@ async def test_a_custom_metric_sets_the_replica_count(metric, answers, expected,
     assert asked == query
 
 
-async def test_a_deployment_without_pods_shares_nothing():
+async def test_an_average_metric_scales_a_deployment_without_pods():
     found, _ = await answer(
         external_metric(average("10")), {f"{EXTERNAL}/queue": [outside("31")]}, existing=0
     )

@@ -56,7 +56,7 @@ VOLUMES = {
 
 
 @pytest.mark.parametrize(("wanted", "sizes", "expected"), VOLUMES.values(), ids=VOLUMES)
-def test_a_claim_gets_the_smallest_volume(wanted, sizes, expected):
+def test_a_pvc_gets_the_smallest_fitting_volume(wanted, sizes, expected):
     found = step(wanted, [volume(size, size) for size in sizes], ()).volume
     assert (found and found.metadata.name) == expected
 

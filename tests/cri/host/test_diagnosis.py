@@ -69,7 +69,7 @@ def examined(after, script, runtime="oci"):
     ],
     ids=["unprivileged", "no-cgroups", "read-only-cgroups", "one-user", "overlay"],
 )
-def test_a_host_is_refused(after, script, reason, remedy):
+def test_an_unsuitable_host_is_rejected_with_a_reason_and_a_remedy(after, script, reason, remedy):
     works, text, advice, _ = examined(after, script)
     assert not works
     assert reason in text

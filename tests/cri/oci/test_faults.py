@@ -27,7 +27,7 @@ def disk(tmp_path):
     subprocess.run(["umount", "-l", place], check=True)
 
 
-async def test_a_full_disk(disk, rig):
+async def test_the_runtime_recovers_from_a_full_disk(disk, rig):
     sandbox = await rig.sandbox()
     container = await rig.container(sandbox)
     full = disk / "full"
@@ -45,7 +45,7 @@ async def test_a_full_disk(disk, rig):
     await rig.container(sandbox, name="d", log_path="d/0.log")
 
 
-async def test_a_container_that_can_not_be_killed(rig, monkeypatch):
+async def test_a_container_that_cannot_be_killed_is_reported(rig, monkeypatch):
     """A frozen process stands for one that waits for a lost disk."""
     if not rig.machine.is_root:
         pytest.skip("only root can freeze a container")
@@ -68,7 +68,7 @@ async def test_a_container_that_can_not_be_killed(rig, monkeypatch):
     assert (await rig.ended(stuck)).exit_code == 137
 
 
-async def test_the_end_of_the_whole_node(rig):
+async def test_the_runtime_recovers_after_its_node_was_killed(rig):
     container = await rig.container(await rig.sandbox())
     assert await rig.runtime.status() == ""
     os.kill(rig.machine.pid, signal.SIGKILL)
@@ -81,6 +81,6 @@ async def test_the_end_of_the_whole_node(rig):
     assert await rig.runtime.status() == ""
 
 
-async def test_a_missing_engine(rig, monkeypatch):
+async def test_a_missing_engine_is_reported(rig, monkeypatch):
     monkeypatch.setattr("kube.cri.oci.engine.SEARCH", "/nowhere")
     assert await rig.runtime.status() == "real containers need the program conmon"

@@ -160,7 +160,7 @@ async def test_what_a_container_writes_is_measured(rig):
     assert written.inodes_used >= 2
 
 
-async def test_commands_in_a_container(rig):
+async def test_exec_runs_commands_in_a_container(rig):
     container = await rig.container(await rig.sandbox())
     response = await rig.runtime.exec_sync(container, ("sh", "-c", "echo a; echo b >&2; exit 4"), 20)
     assert (response.stdout, response.stderr, response.exit_code) == (b"a\n", b"b\n", 4)

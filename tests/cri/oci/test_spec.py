@@ -127,7 +127,7 @@ def test_resource_limits_are_set_in_the_spec():
         ({"supplemental_groups_policy": SupplementalGroupsPolicy.STRICT}, "web", (1000, 1001, (1001,))),
     ],
 )
-def test_users_and_groups(context, image_user, expected):
+def test_users_and_groups_are_resolved(context, image_user, expected):
     user = resolve_container_user(LinuxContainerSecurityContext(**context), image_user, PASSWD, GROUP)
     assert (user.uid, user.gid, user.supplemental_groups) == expected
 

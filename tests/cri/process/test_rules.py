@@ -48,7 +48,7 @@ def test_a_pod_names_only_programs_that_a_rule_allows():
     assert find_image_rule([], "host:///usr/bin/date") is None
 
 
-def test_a_coroutine_that_does_not_exist():
+def test_a_missing_coroutine_is_reported():
     with pytest.raises(RuntimeServiceError, match="failed to resolve reference"):
         find_image_rule([ImageRule(image="python://*")], "python://absent:main")
 

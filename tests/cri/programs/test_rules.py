@@ -77,7 +77,7 @@ def test_errors_in_a_rules_file_are_reported(data):
         ("/tls/sub/a,/tls/b", "/host/sub/a,/host/tls/b"),
     ],
 )
-def test_arguments_on_the_host(argument, expected):
+def test_arguments_are_rewritten_for_the_host(argument, expected):
     assert REWRITER.rewrite_arguments([argument]) == [expected]
 
 

@@ -37,7 +37,7 @@ def test_string_and_object_forms_are_equivalent(text, expected):
     [(Uniform(1, 5), 3), (Normal(10, 1), 10), (Exponential(10), 6.93), (LogNormal(10, 1), 10), (Weighted({1: 3, 9: 1}), 1)],
     ids=str,
 )  # fmt: skip
-def test_the_middle_of_many_values(distribution, middle):
+def test_the_median_of_many_samples_matches_the_distribution(distribution, middle):
     chance = random.Random(3)
     values = [draw_if_distribution(distribution, chance) for _ in range(4000)]
     assert min(values) >= 0

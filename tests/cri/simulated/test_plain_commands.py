@@ -35,7 +35,7 @@ def sh(script):
         (sh("date > log & tail -f log"), CommandEffects(inf, 0, ())),
     ],
 )
-def test_plain_commands(command, expected):
+def test_plain_commands_are_simulated(command, expected):
     assert simulate_command(command, VARIABLES) == expected
 
 
@@ -68,7 +68,7 @@ ONCE = """
         ('if [ "$NUMBER" = 3 ]; then sleep 5; fi', "4", CommandEffects(0, 0, ())),
     ],
 )
-def test_branches(script, number, expected):
+def test_if_branches_are_simulated(script, number, expected):
     assert simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/foo-8",))) == expected
 
 

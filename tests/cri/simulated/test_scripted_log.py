@@ -24,7 +24,7 @@ def read(log):
         ({"log_interval": "1s", "run_time": "1s"}, 1, "a b"),
     ],
 )
-async def test_lines_over_time(rig: Rig, script, after, expected):
+async def test_log_lines_appear_over_time(rig: Rig, script, after, expected):
     container = await rig.container(await rig.sandbox(logs="a\nb\nc", **script))
     await rig.advance(after)
     log = rig.streams.container_log(container)
@@ -34,7 +34,7 @@ async def test_lines_over_time(rig: Rig, script, after, expected):
     )
 
 
-async def test_old_lines_go(rig: Rig):
+async def test_old_log_lines_are_dropped(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="a", log_interval="1ms", log_repeat="forever"))
     await rig.advance(3600)
     lines = rig.streams.container_log(container).available_line_range()

@@ -35,7 +35,7 @@ def test_when_a_value_exceeds_a_limit(limit, age):
     assert RAMP.first_time_above(limit) == age
 
 
-def test_phases_have_the_form_of_texts():
+def test_phases_are_formatted_as_parsable_timelines():
     assert parse_timeline(
         f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", parse_quantity_as_integer
     ) == NumericTimeline((Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True)

@@ -42,7 +42,7 @@ BAD: list[Any] = [
 
 
 @pytest.mark.parametrize(("url", "words"), BAD)
-def test_invalid_urls(url: str, words: str) -> None:
+def test_invalid_urls_are_rejected(url: str, words: str) -> None:
     with pytest.raises(EtcdURLError, match=words):
         parse_url(url)
 

@@ -152,7 +152,7 @@ async def test_unreachable_endpoints_are_skipped(server: Server) -> None:
         stream.cancel()
 
 
-async def test_what_was_compacted_while_the_connection_was_cut(server: Server) -> None:
+async def test_a_compaction_during_a_cut_connection_is_reported(server: Server) -> None:
     """Each watch gets the revision at which it could continue, and a new watch from there works."""
     host, _, port = server.endpoint.rpartition(":")
     async with (
@@ -231,7 +231,7 @@ async def test_a_frozen_member_fails_one_write_at_most_and_loses_its_watch(
         assert [event.kv.mod_revision for event in events] == list(writer.acknowledged)
 
 
-async def test_the_leader_moves(three_etcds: EtcdCluster) -> None:
+async def test_the_client_follows_a_leader_change(three_etcds: EtcdCluster) -> None:
     async with connected(*three_etcds.endpoints) as store:
         status = await store.status()
         target = next(member for member in status.members if member != status.leader)

@@ -37,7 +37,7 @@ def storage_of(store: Store) -> Etcd3Storage:
 
 
 @pytest.mark.parametrize("first", ["whole", "empty"])
-async def test_once_all_have_been_asked_it_is_over(first: str) -> None:
+async def test_reads_fail_once_all_diverged_members_have_been_asked(first: str) -> None:
     """Otherwise, a client that asks the members in turn sees two versions of a Node, and a patch with the UID
     of one reaches the other.
     """

@@ -113,7 +113,9 @@ CODES: list[Any] = [
 
 
 @pytest.mark.parametrize(("code", "detail", "kind", "maybe"), CODES)
-def test_status_codes(code: str, detail: str, kind: type[errors.StoreError], maybe: bool) -> None:
+def test_status_codes_map_to_errors(
+    code: str, detail: str, kind: type[errors.StoreError], maybe: bool
+) -> None:
     error = error_from_rpc(code, detail, RequestErrorContext(), "host:1")
     assert type(error) is kind
     assert error.maybe_applied is maybe

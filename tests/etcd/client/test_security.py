@@ -86,7 +86,7 @@ async def test_an_untrusted_certificate_is_refused_with_the_reason(
         assert remedy in message
 
 
-async def test_invalid_certificates(tmp_path: Path, pki: Path) -> None:
+async def test_invalid_certificates_are_rejected(tmp_path: Path, pki: Path) -> None:
     text = tmp_path / "text"
     text.write_text("no certificate")
     for path, words in ((str(text), "no certificate in PEM form"), (str(tmp_path / "none"), "cannot read")):

@@ -17,7 +17,7 @@ FIELDS = st.lists(
 )
 
 
-def test_the_rfcs_own_example() -> None:
+def test_the_example_of_the_rfc_is_decoded() -> None:
     """RFC 7541, section C.4.1."""
     block = bytes.fromhex("418cf1e3c2e5f23a6ba0ab90f4ff")
     assert hpack.Decoder(1024).decode(block) == ((b":authority", b"www.example.com"),)

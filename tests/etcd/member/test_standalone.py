@@ -487,7 +487,7 @@ async def test_a_member_continues_after_a_crash(three: World) -> None:
 
 
 @pytest.mark.parametrize("replicas", [3, 5])
-async def test_replicas_beside_it_in_the_process_are_refused(replicas: int) -> None:
+async def test_a_standalone_member_rejects_further_replicas_in_its_process(replicas: int) -> None:
     """They would count towards a majority that the other processes also belong to."""
     world = World()
     with pytest.raises(ValueError, match=f"a member in its own process is one replica, not {replicas}"):

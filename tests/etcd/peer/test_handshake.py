@@ -28,7 +28,7 @@ HERE = PeerHandshakePolicy(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,
         ),
     ],
 )
-def test_accepted_handshakes(hello: Hello) -> None:
+def test_valid_handshakes_are_accepted(hello: Hello) -> None:
     assert HERE.check_hello(hello) is None
 
 

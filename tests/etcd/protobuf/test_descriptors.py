@@ -104,5 +104,5 @@ def test_the_classes_are_not_in_the_default_pool() -> None:
         pytest.param("grpc.health.v1.HealthCheckRequest", "grpc.health.v1", id="a package of packages"),
     ],
 )
-def test_package_of(name: str, package: str) -> None:
+def test_the_protobuf_package_of_a_name_is_found(name: str, package: str) -> None:
     assert get_protobuf_package(name) == package

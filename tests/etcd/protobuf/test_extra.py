@@ -7,7 +7,7 @@ import pytest
 from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
 
 
-def test_the_command_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_protobuf_names_the_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "google.protobuf", None)
     with pytest.raises(MissingGrpcDependencyError, match=r"needs protobuf: .*pip install .*protobuf$"):
         require_grpc_dependencies()

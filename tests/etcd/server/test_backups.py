@@ -258,7 +258,7 @@ async def test_an_etcd_with_authentication_is_not_opened_by_mistake(
 
 
 @pytest.mark.leaves_leases
-async def test_etcds_tool_rewrites_it(serve: Serve, tmp_path: Path) -> None:
+async def test_etcds_tool_can_defragment_a_backup(serve: Serve, tmp_path: Path) -> None:
     """Defragmentation reads every bucket and writes a new database with bbolt."""
     serving, _ = await history(serve)
     backup = tmp_path / "backup"

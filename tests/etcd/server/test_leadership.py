@@ -83,7 +83,9 @@ async def test_a_voter_checks_only_calls_that_require_a_leader() -> None:
     "member", [Member(leader=0), Member(stopped=True)], ids=["nobody leads", "nobody runs"]
 )
 @pytest.mark.parametrize(("value", "served"), [("true", False), ("false", True)])
-async def test_without_a_leader(member: Member, value: str, served: bool) -> None:
+async def test_without_a_leader_the_member_is_unhealthy_and_rejects_calls_that_require_one(
+    member: Member, value: str, served: bool
+) -> None:
     leadership = await look(member)
     assert not leadership.healthy
     path = "/etcdserverpb.KV/Put"

@@ -135,7 +135,7 @@ async def test_metrics_are_prometheus_text(serving: Serving) -> None:
         ),
     ],
 )
-async def test_requests_that_are_refused(serving: Serving, request_: str, status: str) -> None:
+async def test_invalid_requests_are_rejected(serving: Serving, request_: str, status: str) -> None:
     assert (await http(serving.endpoint, request_))[0] == f"HTTP/1.1 {status}"
 
 

@@ -66,7 +66,7 @@ def test_a_pod_is_limited_only_if_all_containers_are() -> None:
     assert build_pod_cgroup_resources(pod(limited, free)) == LinuxContainerResources(cpu_shares=2048)
 
 
-def test_cgroups_of_both_versions(tmp_path: Path) -> None:
+def test_resources_are_converted_for_both_cgroup_versions(tmp_path: Path) -> None:
     limits = LinuxContainerResources(100_000, 50_000, 1024, GIB)
     CgroupManager(tmp_path).create("/n/pod1", limits)
     assert (tmp_path / "cpu/n/pod1/cpu.cfs_quota_us").read_text() == "50000"

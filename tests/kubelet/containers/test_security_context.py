@@ -65,7 +65,7 @@ def test_a_container_inherits_from_its_pod_what_it_does_not_set() -> None:
         (None, None, "", ""),
     ],
 )
-def test_run_as_non_root(user: int | None, uid: int | None, name: str, fault: str) -> None:
+def test_run_as_non_root_is_enforced(user: int | None, uid: int | None, name: str, fault: str) -> None:
     given = pod(PodSecurityContext(run_as_non_root=True, run_as_user=user))
     found = verify_run_as_non_root(given, given.spec.containers[0], uid, name)
     assert found.startswith(fault)

@@ -87,6 +87,6 @@ def test_a_container_waits_before_its_first_status_unless_the_pod_was_rejected(i
         container_id_for_logs(Pod(spec=spec, status=PodStatus(phase=phase)), "main", previous=False)
 
 
-def test_a_container_without_status():
+def test_logs_of_a_container_without_a_status_are_unavailable():
     with pytest.raises(ApiError, match='container "other" in pod "web" is not available'):
         container_id_for_logs(pod(RUNNING), "other", previous=False)

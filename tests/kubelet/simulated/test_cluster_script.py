@@ -88,7 +88,7 @@ def times(number=9, **fields):
     return list(islice(NodeFailure(**fields).times(SeededRandom(1)), number))
 
 
-def test_the_times_of_failures():
+def test_failure_times_are_computed():
     assert times(at="20m", duration=600) == [(1200, 1800)]
     assert times(at=5) == [(5, inf)]
     assert times(2, every=60, duration=10) == [(60, 70), (120, 130)]

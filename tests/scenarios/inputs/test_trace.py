@@ -91,7 +91,7 @@ from kube.scenarios.inputs.trace import read
         ),
     ],
 )
-def test_tables_of_all_kinds(text: str, tasks: tuple[TracePodBatch, ...]) -> None:
+def test_traces_are_read_from_tables_of_all_formats(text: str, tasks: tuple[TracePodBatch, ...]) -> None:
     assert read(text.encode(), "t.csv").tasks == tasks
     assert read(text.replace("\n", "\r\n").encode("utf-16"), "t.csv").tasks == tasks
 

@@ -120,7 +120,7 @@ def test_users_text_stays_text() -> None:
     assert "onload" not in {name for name, _ in page.attributes}
 
 
-def test_shapes_are_level_in_each_period() -> None:
+def test_chart_shapes_are_flat_within_each_period() -> None:
     scale = ChartScale(seconds=40, period=10, top=4, text=format_number)
     x, y = (
         [f"{scale.x_coordinate(10 * index):.1f}" for index in range(5)],
@@ -135,7 +135,7 @@ def test_shapes_are_level_in_each_period() -> None:
     ("end", "times"),
     [(60, [0, 10, 20, 30, 40, 50, 60]), (3600, [0, 600, 1200, 1800, 2400, 3000, 3600]), (7 * 86400, None)],
 )
-def test_round_times(end: float, times: list[float] | None) -> None:
+def test_time_axis_ticks_are_round(end: float, times: list[float] | None) -> None:
     found = time_ticks(end, 8)
     assert found == (times or [86400 * day for day in range(8)])
 
@@ -143,7 +143,7 @@ def test_round_times(end: float, times: list[float] | None) -> None:
 @pytest.mark.parametrize(
     ("end", "numbers"), [(3, [0, 1, 2, 3]), (107, [0, 50, 100]), (0.04, [0, 0.01, 0.02, 0.03, 0.04])]
 )
-def test_round_numbers(end: float, numbers: list[float]) -> None:
+def test_numeric_axis_ticks_are_round(end: float, numbers: list[float]) -> None:
     assert compute_numeric_axis_ticks(end, 4) == pytest.approx(numbers)
 
 

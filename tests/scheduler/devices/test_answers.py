@@ -188,7 +188,7 @@ def test_only_the_changed_node_is_evaluated_again():
     assert asked == ["n3"], "n9 has no devices, like others"
 
 
-def test_a_pod_costs_what_it_can_use():
+def test_devices_allocated_to_others_are_not_scanned_for_each_pod():
     """Of the devices that all nodes reach, those that others have are not looked at for each pod."""
     devices = Devices(2)
     for number in range(40):

@@ -158,7 +158,7 @@ def test_a_node_that_cannot_be_cached_is_set_aside(caplog):
     assert differences(made, made.objects, []) == []
 
 
-def test_what_the_columns_cannot_take_leaves_no_trace():
+def test_a_pod_that_cannot_be_cached_leaves_no_trace():
     made = scheduler(Crooked(1))
     first, second = pod(requests={"cpu": "1"}), pod(requests={"cpu": "2"})
     first, second = (replace(each, spec=replace(each.spec, node_name="n0")) for each in (first, second))

@@ -135,7 +135,7 @@ PORTS = {
 
 
 @pytest.mark.parametrize(("first", "second", "fits"), PORTS.values(), ids=PORTS)
-def test_host_ports(first, second, fits):
+def test_host_port_conflicts_are_filtered(first, second, fits):
     found = decide([node("n")], pod(ports=(second,)), pod(ports=(first,)))
     why = "0/1 nodes are available: 1 node(s) didn't have free ports for the requested pod ports."
     assert found == ("n" if fits else why)

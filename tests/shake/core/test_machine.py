@@ -52,7 +52,7 @@ def test_a_run_settles_at_each_checkpoint_and_at_its_end() -> None:
     assert wait(machine) == (TrialCommand.FINISH, 9)
 
 
-def test_a_change_ends_the_doubt() -> None:
+def test_a_change_after_an_unusual_comparison_resumes_settling() -> None:
     machine, _ = in_test()
     wait(machine, is_at_checkpoint=True)
     machine.record_baseline_comparison(is_usual=False)

@@ -164,7 +164,7 @@ BEHAVIOURS = {
 
 @on_both
 @pytest.mark.parametrize("name", BEHAVIOURS)
-def test_transport_behaviour(runner, name):
+def test_a_transport_behaves_as_expected_in_each_scenario(runner, name):
     steps, *expected = BEHAVIOURS[name]
     states = runner(play(steps.split(), run(play(steps.split()))))
     assert [(len(data), events) for data, events in states[-1]] == expected

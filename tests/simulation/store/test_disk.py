@@ -98,7 +98,7 @@ def test_a_failing_sync_is_an_error_once() -> None:
     file.sync()
 
 
-def test_a_fuse_burns_within_the_work() -> None:
+def test_a_scheduled_power_loss_interrupts_a_write() -> None:
     platter, power, disk = world()
     file = disk.create("log")
     power.fuse = 3

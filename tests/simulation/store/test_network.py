@@ -67,7 +67,7 @@ async def test_a_fault_free_network_delivers_everything() -> None:
     ],
     ids=["loss", "duplicates", "delay", "order"],
 )
-def test_conditions(conditions: Conditions, fault: str) -> None:
+def test_network_conditions_lose_duplicate_and_reorder_messages(conditions: Conditions, fault: str) -> None:
     async def main() -> None:
         world = Hostile(conditions)
         arrived = await world.send(200)

@@ -168,7 +168,7 @@ def filled() -> KVStore:
         pytest.param(0, None, id="now"),
     ],
 )
-def test_which_revisions_can_be_read(revision: int, error: type[Exception] | None) -> None:
+def test_only_uncompacted_revisions_can_be_read(revision: int, error: type[Exception] | None) -> None:
     store = filled()
     store.compact(3)
     if error is None:

@@ -101,7 +101,7 @@ def check(path: Path, limit: int, ballast: Path, writers: int = 1) -> None:
 
 @pytest.mark.long
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no setrlimit")
-def test_files_that_may_not_grow(tmp_path: Path) -> None:
+def test_a_store_handles_files_that_may_not_grow(tmp_path: Path) -> None:
     check(tmp_path / "data", 6_000_000, tmp_path / "none")
 
 
@@ -124,7 +124,7 @@ def tiny(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("writers", [1, 200])
-def test_a_file_system_that_is_full(tiny: Path, writers: int) -> None:
+def test_a_store_handles_a_full_file_system(tiny: Path, writers: int) -> None:
     ballast = tiny / "ballast"
     ballast.write_bytes(bytes(6 << 20))
     check(tiny / "data", 0, ballast, writers)

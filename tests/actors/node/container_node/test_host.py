@@ -88,7 +88,7 @@ def files_with(folder: Path, *texts: str) -> list[Path]:
     return found
 
 
-async def test_claims_are_kept_in_the_data_directory_and_fs_group_spares_the_host(
+async def test_pvcs_are_kept_in_the_data_directory_and_fs_group_spares_the_host(
     image: str, images: Path, tmp_path: Path
 ) -> None:
     if os.geteuid() != 0:

@@ -96,7 +96,7 @@ async def bound_claim(cluster: Cluster, name: str, source: dict, mode: str = "Fi
     await cluster.client.wait_for("pvc", name, lambda each: each.status.phase == "Bound", timeout=60)
 
 
-async def test_a_pod_from_its_variables_to_its_log_after_a_clean_stop(
+async def test_a_pod_runs_from_its_env_vars_to_its_log_after_a_clean_stop(
     image: str, images: Path, tmp_path: Path
 ) -> None:
     async with kept(images, tmp_path) as cluster:

@@ -55,7 +55,7 @@ spec:
 """
 
 
-async def test_the_summary_of_a_real_node(cluster: Cluster, image: str, tmp_path: Path) -> None:
+async def test_a_real_node_serves_its_stats_summary(cluster: Cluster, image: str, tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(bytes(1 << 16))
     await cluster.client.create_from_manifest(POD.format(image=image, folder=tmp_path))
     await cluster.client.wait_for(Pod, "web", is_pod_ready, timeout=90)

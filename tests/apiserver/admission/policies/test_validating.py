@@ -208,7 +208,7 @@ async def test_an_audit_annotation_without_a_value_denies(webhooks: Any, bind: A
 @pytest.mark.parametrize(
     ("check", "goes_on"), [("", True), ("authorizer.path('/').check('get').allowed() && ", False)]
 )
-async def test_the_loop_goes_on_during_long_expressions_that_ask_no_authorizer(
+async def test_the_loop_keeps_running_during_long_expressions_that_call_no_authorizer(
     webhooks: Any, bind: Any, monkeypatch: pytest.MonkeyPatch, check: str, goes_on: bool
 ) -> None:
     await bind(f"{check}object.data.all(k, object.data.all(l, l.size() > 0))")

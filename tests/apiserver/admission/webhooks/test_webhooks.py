@@ -91,7 +91,7 @@ async def test_the_admission_review_has_the_exact_objects_and_options(webhooks: 
         (None, 400, "denied the request without explanation"),
     ],
 )
-async def test_a_refusal_has_the_status_of_the_webhook(
+async def test_a_denial_has_the_status_of_the_webhook(
     webhooks: Any, status: Any, code: int, message: str
 ) -> None:
     await webhooks.validating("/v", answers(allowed=False, status=status))

@@ -199,7 +199,7 @@ async def test_invalid_selectors_are_rejected(ask, selectors, message):
     assert f"spec.resourceAttributes.{message}" in caught.value.message
 
 
-async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
+async def test_the_parsed_selector_counts_and_the_rest_is_ignored():
     seen = []
 
     class Judge:

@@ -191,7 +191,7 @@ rules = st.builds(PolicyRule, verbs=words, api_groups=words, resources=words)
 
 
 @given(rules, rules)
-def test_every_rule_covers_itself_and_no_less_when_joined(rule, other):
+def test_every_rule_covers_itself_also_when_joined_with_others(rule, other):
     assert find_uncovered_rules([rule], [rule]) == []
     assert len(find_uncovered_rules([rule, other], [other])) == 0
     assert find_uncovered_rules([], [rule]) != []

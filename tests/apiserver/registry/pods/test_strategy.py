@@ -132,7 +132,7 @@ async def test_pods_of_one_template_share_their_spec_in_memory(api, keys):
     assert first.spec is second.spec
 
 
-async def test_a_name_that_is_no_host_name_is_warned_of(api):
+async def test_a_name_that_is_no_hostname_gives_a_warning(api):
     await api.create(pod("a.b"))
     (warning,) = api.warnings
     assert warning.startswith("metadata.name: this is used in the Pod's hostname")

@@ -256,7 +256,7 @@ async def test_node_ports_are_allocated(api):
     assert all(30000 <= port <= 32767 for port in ports)
 
 
-async def test_ports_of_one_number_share_their_node_port(api):
+async def test_ports_with_the_same_number_share_their_node_port(api):
     dns = (ServicePort(name="t", port=53), ServicePort(name="u", port=53, protocol="UDP"))
     made = await api.create(service("s", *dns, type="NodePort"))
     assert made.spec.ports[0].node_port == made.spec.ports[1].node_port != 0
@@ -287,7 +287,7 @@ async def test_a_load_balancer_gets_a_port_for_health_checks(api):
     assert made.spec.ports[0].node_port != made.spec.health_check_node_port
 
 
-async def test_a_load_balancer_may_do_without_node_ports(api):
+async def test_a_load_balancer_may_have_no_node_ports(api):
     made = await api.create(service(type="LoadBalancer", allocate_load_balancer_node_ports=False))
     assert made.spec.ports[0].node_port == 0
 

@@ -181,7 +181,7 @@ def test_a_damaged_inline_bucket(value: bytes, detail: str) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 15, 79, 80, 4095, 4096, 8 * 4096 - 1])
-def test_a_part_of_a_file(size: int) -> None:
+def test_a_truncated_file_is_rejected(size: int) -> None:
     with pytest.raises(CorruptFileError):
         contents(made(out=TREE)[:size])
 

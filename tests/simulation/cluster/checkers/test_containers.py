@@ -28,5 +28,5 @@ def test_a_running_pod_is_not_gone() -> None:
         pytest.param(_pod(""), True, id="never bound"),
     ],
 )
-def test_other_pods_may_go(pod: Pod, is_running: bool) -> None:
+def test_pods_that_are_not_running_may_be_removed(pod: Pod, is_running: bool) -> None:
     ContainerChecker(lambda _: is_running).written(7, pod, None)

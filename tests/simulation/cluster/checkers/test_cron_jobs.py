@@ -18,7 +18,7 @@ OVER = replace(RUNNING, status=JobStatus(conditions=(JobCondition(type="Complete
 ALONE = replace(RUNNING, metadata=replace(RUNNING.metadata, owner_references=()))
 
 
-def test_a_time_has_one_job() -> None:
+def test_a_scheduled_time_starts_only_one_job() -> None:
     checker = CronJobChecker()
     for old, new in ((None, RUNNING), (RUNNING, OVER), (OVER, None), (None, ALONE)):
         checker.written(1, old, new)
@@ -41,7 +41,7 @@ def test_a_time_has_one_job() -> None:
         ),
     ],
 )
-def test_jobs_have_their_time(job, policy, fine) -> None:
+def test_a_job_may_not_be_removed_early(job, policy, fine) -> None:
     checker = RemovalChecker(lambda *_: False)
     checker.written(1, None, Namespace(metadata=ObjectMeta(name="blue", uid="blue")))
     checker.written(1, None, replace(CRON_JOB, spec=CronJobSpec(concurrency_policy=policy)))

@@ -44,7 +44,7 @@ FIRST = ((None, _pod(0)), (_pod(0), _pod(0, ready=True)))
         pytest.param(((None, _set("Parallel")), (None, _pod(1)), (None, _pod(0))), id="in parallel"),
     ],
 )
-def test_pods_may_start(writes) -> None:
+def test_pods_may_start_in_order(writes) -> None:
     _write(*writes)
 
 

@@ -97,7 +97,7 @@ def test_a_write_that_was_refused_and_happened_is_found(run: Run) -> None:
         run.check()
 
 
-def test_a_lease_that_has_ended_may_be_the_stores_doing() -> None:
+def test_a_lease_may_expire_only_after_its_granted_ttl() -> None:
     made = Run()
     grant = made.history.begin(1, LeaseGrantRequest(7, 2), 0.0)
     made.history.answered(grant, LeaseGrant(7, 2), 0.0)

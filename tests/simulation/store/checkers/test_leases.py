@@ -60,6 +60,6 @@ def test_a_lease_that_is_not_renewed_expires() -> None:
         check_gone({7: TTL, 8: 9}, since=10.0, now=15.1, overtime=1.0)
 
 
-def test_how_long_it_may_take() -> None:
+def test_the_allowed_overtime_of_a_lease_follows_from_the_config() -> None:
     config = StoreConfig(tick=0.1, election_ticks=10, request_timeout=2.0)
     assert overtime(config) == pytest.approx(2.0 + 1.0 + REVOKE_RETRY + 0.5)
