@@ -13,7 +13,7 @@ from kube.actors.network.loopback_ports import (
     ProtocolPort,
     parse_published_node_ports,
 )
-from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
+from kube.actors.network.programs.network import LoopbackServiceNetwork
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.server import ListenError

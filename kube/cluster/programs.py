@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners.faults import LocalNodes
-from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
+from kube.actors.network.programs.faults import LocalNodes
+from kube.actors.network.programs.network import LoopbackServiceNetwork
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer

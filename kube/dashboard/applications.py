@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
+from kube.actors.network.programs.network import LoopbackServiceNetwork
 from kube.api.types.core_v1 import Pod, Service
 from kube.apimachinery.errors import bad_request
 from kube.base.concurrency.cost import charge_loop_work_budget

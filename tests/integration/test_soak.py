@@ -21,7 +21,7 @@ def count_state_of_pods():
 @needs.proc
 @pytest.mark.long
 async def test_nothing_grows_when_names_are_never_reused(tmp_path, monkeypatch):
-    monkeypatch.setattr("kube.actors.network.service_listeners.listeners.MAX_ORPHANS", 1)
+    monkeypatch.setattr("kube.actors.network.programs.listeners.MAX_ORPHANS", 1)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
     things = NamedThings()
 

@@ -29,7 +29,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run
 from kube.why.answer import why
-from tests.actors.network.service_listeners.world import is_bound
+from tests.actors.network.programs.world import is_bound
 from tests.platforms import needs
 from tests.store.waiting import until
 

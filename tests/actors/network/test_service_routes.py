@@ -1,5 +1,5 @@
 from kube.actors.network.service_routes import Route, ServiceRoutes
-from tests.actors.network.service_listeners.world import WEB_IP, service
+from tests.actors.network.programs.world import WEB_IP, service
 from tests.cri.network.objects import namespace
 from tests.proxy.objects import endpoint, endpoint_slice
 

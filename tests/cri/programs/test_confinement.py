@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from kube import ApiError, Cluster
-from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
+from kube.actors.network.programs.network import LoopbackServiceNetwork
 from kube.api.helpers.volumes import LOCAL_PATH
 from kube.api.types.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeSpec, Service
 from kube.client.typed import TypedClient

@@ -16,7 +16,7 @@ from kube.cri.programs.listeners import is_session_listening
 from kube.cri.programs.network import PodNetwork, check_address, find_target_ports
 from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
-from tests.actors.network.service_listeners import world as objects
+from tests.actors.network.programs import world as objects
 from tests.platforms import needs
 
 

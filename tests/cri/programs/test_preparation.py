@@ -19,7 +19,7 @@ from kube.cri.programs.processes import api_access
 from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
-from tests.actors.network.service_listeners import world as objects
+from tests.actors.network.programs import world as objects
 from tests.clock import FakeClock
 
 SHOW = "import os; print(os.environ.get('HOME') == 'own', 'KUBE_PROGRAM_CONTROL' in os.environ)"

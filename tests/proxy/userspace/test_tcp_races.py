@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from kube.actors.network.service_listeners.listeners import Listener, ListenerKey
+from kube.actors.network.programs.listeners import Listener, ListenerKey
 from kube.base.concurrency.tasks import TaskOwner
 from kube.proxy.userspace import tcp
 

@@ -6,10 +6,10 @@ import socket
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.network.service_listeners import gates
+from kube.actors.network.programs import gates
 from kube.api.types.core_v1 import PodCondition, PodStatus
 from kube.health.ledger import START_SECONDS
-from tests.actors.network.service_listeners.world import WEB_IP, is_bound, service
+from tests.actors.network.programs.world import WEB_IP, is_bound, service
 from tests.cri.programs.workloads import ask_name
 from tests.platforms import needs
 from tests.proxy.objects import endpoint, endpoint_slice

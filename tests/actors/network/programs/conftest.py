@@ -4,8 +4,8 @@ import socket
 import pytest
 
 from kube.actors.network import route_waits
-from kube.actors.network.service_listeners import lookups
-from tests.actors.network.service_listeners.world import World
+from kube.actors.network.programs import lookups
+from tests.actors.network.programs.world import World
 from tests.counts import restoring_counts
 from tests.leftovers import leaving_nothing
 

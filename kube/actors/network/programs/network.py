@@ -5,16 +5,16 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from kube.actors.network.service_listeners.faults import Flow, ListenerFaults, LocalNodes
-from kube.actors.network.service_listeners.gates import ListenerGates
-from kube.actors.network.service_listeners.hook_routes import HookRoutes
-from kube.actors.network.service_listeners.listeners import Listener, ListenerKey, Listeners
-from kube.actors.network.service_listeners.lookups import Resolver
-from kube.actors.network.service_listeners.own_ports import OwnPortListeners
-from kube.actors.network.service_listeners.peers import PeerLinks
-from kube.actors.network.service_listeners.relay import Relay
-from kube.actors.network.service_listeners.variables import build_variable_key
-from kube.actors.network.service_listeners.view import KINDS, ClusterView, Peer
+from kube.actors.network.programs.faults import Flow, ListenerFaults, LocalNodes
+from kube.actors.network.programs.gates import ListenerGates
+from kube.actors.network.programs.hook_routes import HookRoutes
+from kube.actors.network.programs.listeners import Listener, ListenerKey, Listeners
+from kube.actors.network.programs.lookups import Resolver
+from kube.actors.network.programs.own_ports import OwnPortListeners
+from kube.actors.network.programs.peers import PeerLinks
+from kube.actors.network.programs.relay import Relay
+from kube.actors.network.programs.variables import build_variable_key
+from kube.actors.network.programs.view import KINDS, ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN
 from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kube.actors.network.fault_sides import Side, TrafficFault, parse_fault
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners.view import ClusterView, Peer
+from kube.actors.network.programs.view import ClusterView, Peer
 from kube.base.logging import USER, get_logger
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.userspace.tcp import ForwardedConnection

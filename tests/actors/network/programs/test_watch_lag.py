@@ -3,7 +3,7 @@
 import asyncio
 
 from kube.actors.network import route_waits
-from tests.actors.network.service_listeners.world import ENDPOINTS, is_waiting, service
+from tests.actors.network.programs.world import ENDPOINTS, is_waiting, service
 
 
 async def test_a_process_starts_when_the_services_in_its_variables_have_names(world):

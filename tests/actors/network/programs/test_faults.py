@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, closing
 import pytest
 
 from kube import Cluster
-from kube.actors.network.service_listeners import network
+from kube.actors.network.programs import network
 from kube.cri.programs.ports import PortPool
 from kube.testing import KubeServer
 from tests.cri.programs.workloads import ask_name, build_pod, build_service, connect, greet_and_echo, idle

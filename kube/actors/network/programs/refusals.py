@@ -2,8 +2,8 @@
 
 from contextvars import Context
 
-from kube.actors.network.service_listeners.listeners import ListenerKey
-from kube.actors.network.service_listeners.view import ClusterView
+from kube.actors.network.programs.listeners import ListenerKey
+from kube.actors.network.programs.view import ClusterView
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.base.logging import USER, get_logger
 from kube.why.services import explain_service, select_pods

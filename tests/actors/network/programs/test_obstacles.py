@@ -5,11 +5,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from kube.actors.network.service_listeners import network
-from kube.actors.network.service_listeners.faults import Flow
-from kube.actors.network.service_listeners.view import HOST_PROGRAM
+from kube.actors.network.programs import network
+from kube.actors.network.programs.faults import Flow
+from kube.actors.network.programs.view import HOST_PROGRAM
 from kube.cri.programs.running import ProgramPod
-from tests.actors.network.service_listeners.world import ENDPOINTS, WEB_IP, World, node, pod, service
+from tests.actors.network.programs.world import ENDPOINTS, WEB_IP, World, node, pod, service
 from tests.cri.programs.workloads import ask_name
 from tests.work import count_calls
 

@@ -5,11 +5,11 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.network.service_listeners import network
-from kube.actors.network.service_listeners.view import KINDS, ClusterView
+from kube.actors.network.programs import network
+from kube.actors.network.programs.view import KINDS, ClusterView
 from kube.actors.object_changes import ObjectChanged
 from kube.api.types.core_v1 import Service
-from tests.actors.network.service_listeners.world import (
+from tests.actors.network.programs.world import (
     ALIAS,
     ENDPOINTS,
     WEB_IP,

@@ -6,9 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from kube.actors.network.service_listeners import peers
+from kube.actors.network.programs import peers
 from kube.cri.programs.running import ProgramPod
-from tests.actors.network.service_listeners.world import (
+from tests.actors.network.programs.world import (
     ALIAS,
     ENDPOINTS,
     WEB_IP,

@@ -7,8 +7,8 @@ from ipaddress import IPv4Network
 from typing import Final
 from zlib import crc32
 
-from kube.actors.network.service_listeners.listeners import Listener, ListenerKey, Listeners
-from kube.actors.network.service_listeners.view import Peer
+from kube.actors.network.programs.listeners import Listener, ListenerKey, Listeners
+from kube.actors.network.programs.view import Peer
 from kube.cri.programs.listeners import can_list_listeners
 from kube.cri.programs.running import ProgramPod
 

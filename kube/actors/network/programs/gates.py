@@ -9,11 +9,11 @@ from contextlib import suppress
 from math import inf
 from typing import Final, NamedTuple
 
+from kube.actors.network.programs.listeners import Listener, Listeners
+from kube.actors.network.programs.own_ports import OwnPortListeners
+from kube.actors.network.programs.sockets import Mode
+from kube.actors.network.programs.view import ClusterView, Peer
 from kube.actors.network.route_waits import PROPAGATION_SECONDS
-from kube.actors.network.service_listeners.listeners import Listener, Listeners
-from kube.actors.network.service_listeners.own_ports import OwnPortListeners
-from kube.actors.network.service_listeners.sockets import Mode
-from kube.actors.network.service_listeners.view import ClusterView, Peer
 from kube.api.helpers.pods import is_pod_ready
 from kube.cri.programs.listeners import can_list_listeners
 from kube.cri.programs.listening_sockets import select_listening

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from kube.actors.network.service_listeners.listeners import Listener, ListenerKey
-from kube.actors.network.service_listeners.variables import build_variable_key
+from kube.actors.network.programs.listeners import Listener, ListenerKey
+from kube.actors.network.programs.variables import build_variable_key
 from kube.cri.programs.listening_sockets import select_listening
 from kube.cri.programs.network import Address
 from kube.cri.programs.ports import LOOPBACK

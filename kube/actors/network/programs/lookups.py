@@ -7,9 +7,9 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
+from kube.actors.network.programs.listeners import ListenerKey, Listeners
+from kube.actors.network.programs.view import HOST_PROGRAM, ClusterView
 from kube.actors.network.route_waits import PROPAGATION_SECONDS
-from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
-from kube.actors.network.service_listeners.view import HOST_PROGRAM, ClusterView
 from kube.actors.network.service_routes import DOMAIN
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache

@@ -6,10 +6,10 @@ from ipaddress import ip_network
 from typing import Final
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
-from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
-from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
-from kube.actors.network.service_listeners.view import ClusterView, Peer
+from kube.actors.network.programs.listeners import ListenerKey, Listeners
+from kube.actors.network.programs.lookups import API_SERVICE, Resolver
+from kube.actors.network.programs.refusals import explain_refusal, log_refusal
+from kube.actors.network.programs.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache

@@ -5,7 +5,7 @@ import pytest
 from kube.base.cause import Cause, because
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs import running
-from tests.actors.network.service_listeners.world import (
+from tests.actors.network.programs.world import (
     ENDPOINTS,
     WEB_IP,
     pod,

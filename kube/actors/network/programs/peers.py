@@ -6,11 +6,11 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
-from kube.actors.network.service_listeners.faults import Flow
-from kube.actors.network.service_listeners.listeners import ListenerKey, Listeners
-from kube.actors.network.service_listeners.lookups import API_SERVICE, Resolver
-from kube.actors.network.service_listeners.variables import list_variable_listeners, to_service_port
-from kube.actors.network.service_listeners.view import ClusterView, Peer
+from kube.actors.network.programs.faults import Flow
+from kube.actors.network.programs.listeners import ListenerKey, Listeners
+from kube.actors.network.programs.lookups import API_SERVICE, Resolver
+from kube.actors.network.programs.variables import list_variable_listeners, to_service_port
+from kube.actors.network.programs.view import ClusterView, Peer
 from kube.api.types.core_v1 import ServicePort
 from kube.cri.programs.listeners import can_list_listeners
 from kube.cri.programs.network import Address

@@ -4,10 +4,10 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners.faults import Flow, ListenerFaults
-from kube.actors.network.service_listeners.listeners import Listener
-from kube.actors.network.service_listeners.refusals import explain_refusal, log_refusal
-from kube.actors.network.service_listeners.view import ClusterView
+from kube.actors.network.programs.faults import Flow, ListenerFaults
+from kube.actors.network.programs.listeners import Listener
+from kube.actors.network.programs.refusals import explain_refusal, log_refusal
+from kube.actors.network.programs.view import ClusterView
 from kube.base.clock import Clock
 from kube.cri.programs.network import Address, Backend
 from kube.cri.programs.running import ProgramPod

@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from kube.actors.network.service_listeners.sockets import ListenerSocket
-from kube.actors.network.service_listeners.view import HOST_PROGRAM, ClusterView, Peer
+from kube.actors.network.programs.sockets import ListenerSocket
+from kube.actors.network.programs.view import HOST_PROGRAM, ClusterView, Peer
 from kube.actors.network.service_routes import get_service_key
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.programs.network import Address

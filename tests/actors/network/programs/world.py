@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import msgspec
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.service_listeners.faults import LocalNodes
-from kube.actors.network.service_listeners.network import LoopbackServiceNetwork
-from kube.actors.network.service_listeners.view import KINDS
+from kube.actors.network.programs.faults import LocalNodes
+from kube.actors.network.programs.network import LoopbackServiceNetwork
+from kube.actors.network.programs.view import KINDS
 from kube.actors.object_changes import ObjectChanged
 from kube.api.types.core_v1 import Node, Pod, Service
 from kube.apiserver.testbench.faults import Rule
