@@ -86,3 +86,41 @@ def test_a_child_of_a_daemonized_host_holds_only_the_hosts_own_descriptors(tmp_p
     assert len(ours) > 15
     assert not ours & held
     assert sockets_of_host <= held
+
+
+EXITING_CHILD = """
+import asyncio, os, sys, kube
+
+async def main():
+    pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": pod}
+    async with kube.Cluster(programs={"a": "host-image sleep 600"}, manifests=manifest) as cluster:
+        await cluster.client.wait_for("pod/a")
+        if not (child := os.fork()):
+            exec(sys.argv[1])
+            return
+        status = os.waitpid(child, 0)[1]
+        await cluster.client.exec("a", ["true"])
+        print(os.waitstatus_to_exitcode(status), (await cluster.client.get("pod/a")).status.phase)
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize(
+    ("statement", "code", "message"),
+    [
+        ("pass", 0, ""),
+        ("sys.exit(7)", 7, ""),
+        ("sys.exit('why')", 1, "why"),
+        ("1 / 0", 1, "ZeroDivisionError"),
+    ],
+)
+def test_a_child_that_leaves_the_clusters_block_exits_without_stopping_pods(
+    tmp_path, statement, code, message
+):
+    variables = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"}
+    command = [sys.executable, "-c", EXITING_CHILD, statement]
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False, timeout=60)
+    assert done.stdout == f"{code} Running\n", done.stderr
+    assert message in done.stderr

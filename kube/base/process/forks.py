@@ -5,9 +5,11 @@ of a pipe or connection would not see our end. Close-on-exec does not help, beca
 """
 
 import os
+import sys
+import traceback
 import weakref
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 if TYPE_CHECKING:
     import asyncio
@@ -35,6 +37,22 @@ def close_in_forks(owner: T) -> T:
 def close_listeners_in_forks(server: "asyncio.Server") -> None:
     for listener in server.sockets:
         close_in_forks(listener)
+
+
+def exit_forked_child(error: BaseException | None) -> NoReturn:
+    """Ends a child that is unwinding its copy of the parent's event loop. asyncio would run the copies of our
+    tasks, which would stop the parent's processes and write to its files.
+    """
+    code = error.code if isinstance(error, SystemExit) else int(error is not None)
+    try:
+        if error is not None and not isinstance(error, SystemExit):
+            traceback.print_exception(error)
+        elif not isinstance(code, int | None):
+            sys.stderr.write(f"{code}\n")
+        sys.stdout.flush()
+        sys.stderr.flush()
+    finally:
+        os._exit(code if isinstance(code, int) else int(code is not None))
 
 
 def _get_descriptor(owner: Any) -> int:
