@@ -110,6 +110,29 @@ def test_a_pod_that_completes_has_not_lost_its_readiness(run_pods):
 
 @pytest.mark.long
 @pytest.mark.parametrize(
+    "steps",
+    [
+        ["wait", {"scale": "a", "replicas": 0}],
+        ["wait", {"patch": "a", "with": {"spec": {"template": {"metadata": {"labels": {"v": "2"}}}}}}],
+        [{"scale": "a", "replicas": 0}, {"scale": "a", "replicas": 1}, "wait"],
+    ],
+    ids=["before a scale to zero", "before a rollout", "after a scale from zero"],
+)
+def test_scaling_and_rollouts_excuse_no_pod_that_they_did_not_break(steps):
+    probe = {"exec": {"command": ["true"]}, "periodSeconds": 1, "failureThreshold": 1}
+    manifest = deployment(
+        container={"readinessProbe": probe},
+        annotations={"sim.kube-actors.dev/readiness": "true for 4s, false"},
+    )
+    steps = [WAIT | {"duration": "8s"} if each == "wait" else each for each in steps]
+    workload = {"name": "a", "manifest": manifest, "count": 2}
+    path = save({"workloads": [workload], "steps": [{"create": "a"}, *steps, DELETE]})
+    assert exit_status("run", str(path), "--runs=1") == 3
+    assert "were broken at the end" in Path("benchmarks/results/run-app.json").read_text()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
     ("script", "flags", "status"),
     [
         ({"run-time": "500ms", "exit-code": "1"}, [], 3),

@@ -165,6 +165,7 @@ class _Record:
     """Whether it has lost its readiness. Its phase stays READY, so that no step waits for it."""
     is_broken: bool = False
     """Whether it is unready for a reason that the workload does not explain."""
+    was_disrupted: bool = False
 
 
 class PodTracker:
@@ -188,6 +189,12 @@ class PodTracker:
 
     def start_step(self) -> None:
         self._operations.clear()
+
+    def end_disruption(self) -> None:
+        """New pods are judged again. The existing ones may need long to recover, because of their backoff."""
+        self.is_disrupted = False
+        for record in self.records.values():
+            record.was_disrupted = True
 
     def start_operation(self, operation: Operation) -> None:
         copy = str(operation.copy)
@@ -216,7 +223,7 @@ class PodTracker:
         if record.phase < READY and (record.cause or record.copy not in self._deleted_with_pods):
             self._advance(record, pod, now, measurement, is_leaving=is_leaving)
         if is_leaving or record.copy in self._deleted_with_pods:
-            self._stop_judging(pod.metadata.key, record, now, is_final=record.copy in self._deleted_with_pods)
+            self._stop_judging(pod.metadata.key, record, now)
         else:
             self._judge(record, pod, now)
         if is_leaving:
@@ -262,12 +269,13 @@ class PodTracker:
         if record.ready_since is None:
             record.ready_since = now
         is_unready = pod.phase != READY and not pod.is_completing
+        is_disrupted = self.is_disrupted or record.was_disrupted
         if is_unready and not record.is_unready:
             self.health.lost_readiness += 1
-            record.is_broken = not self.is_disrupted and not self.can_lose_nodes
+            record.is_broken = not is_disrupted and not self.can_lose_nodes
         if is_unready:
             record.obstacle = sys.intern(pod.status.message or pod.obstacle)
-            record.is_broken |= pod.has_crashed and not self.is_disrupted
+            record.is_broken |= pod.has_crashed and not is_disrupted
         # A Job replaces its failed pod, and its copy is ready only if it completes in the end.
         is_retried = pod.status.phase == "Failed" and any(
             each.kind == "Job" for each in pod.metadata.owner_references
@@ -276,19 +284,18 @@ class PodTracker:
         self.unready += is_unready - record.is_unready
         record.is_unready = is_unready
 
-    def _stop_judging(self, key: Key, record: _Record, now: float, *, is_final: bool) -> None:
-        """The pod's state ``is_final`` at the end of its copy or of the run, but not if another pod replaces it."""
+    def _stop_judging(self, key: Key, record: _Record, now: float) -> None:
         if record.ready_since is None:
             return
         self.health.watched.append(now - record.ready_since)
-        if record.is_broken and is_final:
+        if record.is_broken:
             self.health.broken.append(f"{key[1]} ({record.obstacle})")
         self.unready -= record.is_unready
         record.ready_since = None
 
     def finish(self, now: float) -> PodHealth:
         for key, record in self.records.items():
-            self._stop_judging(key, record, now, is_final=True)
+            self._stop_judging(key, record, now)
         return self.health
 
     def _move(self, record: _Record, phase: int) -> None:
