@@ -104,7 +104,7 @@ def url():
 
 @pytest.fixture
 def export():
-    """What `kubectl get all -o json` prints, with ReplicaSets, pods and a Job."""
+    """What `kubectl get all,cm -o json` prints, with ReplicaSets, pods and a Job."""
     pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}
     job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "setup"}}
 
@@ -112,7 +112,9 @@ def export():
         async with Cluster(manifests=[CAFE, BAR, job | {"spec": {"template": {"spec": pod}}}]) as cluster:
             await cluster.settled()
             kinds = ("deployments", "replicasets", "jobs", "pods")
-            return [to_dict(each) for kind in kinds for each in (await cluster.client.list(kind)).items]
+            found = [await cluster.client.get("configmap/kube-root-ca.crt")]
+            found += [each for kind in kinds for each in (await cluster.client.list(kind)).items]
+            return list(map(to_dict, found))
 
     items = asyncio.run(save())
     assert sum("ownerReferences" in each["metadata"] for each in items) == 5
