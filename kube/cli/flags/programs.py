@@ -30,7 +30,7 @@ def add_image_rule_options(function: C) -> C:
         "--programs",
         "programs_file",
         type=click.Path(path_type=Path, exists=True, dir_okay=False),
-        help="A YAML file that maps images to programs, which can have a directory, a venv and an environment.",
+        help="A YAML file that maps images to programs.",
     )(function)
     return click.option(
         "--program",

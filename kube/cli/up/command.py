@@ -43,9 +43,9 @@ from kube.cluster.names import NamedCluster, reserve_cluster_name
 REPLICAS: Final = (1, 3, 5)
 _DEFAULT_REPLICAS: Final = 3
 GROUPS: Final = {
-    "Common options": ("--filename", "--programs", "--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard", "--runtime"),
+    "Common options": ("--filename", "--programs", "--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard"),
     "Running an application": ("--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
-    "Nodes and pods": ("--simulation", "--dns-upstream"),
+    "Nodes and pods": ("--runtime", "--simulation", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
     "Registries": ("--plain-http", "--registry-mirror"),
@@ -110,7 +110,7 @@ GROUPS: Final = {
     "--port",
     type=click.IntRange(0, 65535),
     metavar="PORT",
-    help="The port to serve the API at. 0 picks a free one.  [default: 6443, or a free one if that is in use]",
+    help="The API's port. 0 picks a free one.  [default: 6443, or a free one if that is in use]",
 )
 @click.option(
     "--name",
