@@ -41,7 +41,9 @@ class Proxy:
         return self.server
 
     async def create_connection(self, factory, **_):
-        self._connected.set_result(connect(factory))
+        server = connect(factory)
+        server.transport.reset_mock()  # the proxy has read its descriptor
+        self._connected.set_result(server)
 
     async def _forward(self, _, connection):
         self.connection = connection
