@@ -116,7 +116,10 @@ class Kind:
 def kind(rest: Rest, request: pytest.FixtureRequest) -> Iterator[Kind]:
     resource, row = request.param
     kind = Kind(
-        rest, resource, row, request.node.originalname.removeprefix("test_")[:18].strip("_").replace("_", "-")
+        rest,
+        resource,
+        row,
+        request.node.originalname.removeprefix("test_")[-18:].strip("_").replace("_", "-"),
     )
     yield kind
     for name in (row.name, row.other):
