@@ -150,7 +150,8 @@ def _explain_outdated_pods(stateful_set: Any, pods: Iterable[Pod]) -> Iterator[F
             yield Finding(
                 "OutdatedPod",
                 f"The pod {name} still has an old template, and is not replaced while it is not ready.",
-                f"If it does not recover, run: kubectl delete pod {name} -n {pod.metadata.namespace}",
+                # Before 1.36, kubectl can wait forever for a pod that is replaced at once.
+                f"If it does not recover, run: kubectl delete pod {name} -n {pod.metadata.namespace} --wait=false",
             )
 
 
