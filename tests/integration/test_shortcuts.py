@@ -1,17 +1,22 @@
-"""Runs the same seeded cluster with and without skipped Lease renewals, and compares all that a client can see.
+"""Runs the same seeded cluster with and without its shortcuts, and compares all that a client can see.
 
-Only resource versions and request counts may differ.
+The shortcuts are skipped Lease renewals and reused parts of protobuf messages. Only resource versions and request
+counts may differ. A seeded cluster never defers its scheduler, so test_deferred_scheduler.py compares that.
 """
 
 import asyncio
 import random
 from collections import defaultdict
 from contextlib import AsyncExitStack
+from unittest.mock import patch
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from kube import Cluster
+from kube.api.protobuf import encode_message, generator
+from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run
@@ -66,6 +71,10 @@ class Witness:
 
     def record_object(self, how, obj):
         tree = without_versions(msgspec.json.decode(msgspec.json.encode(obj)))
+        if isinstance(obj, Pod):
+            tree["protobuf"] = encode_message(
+                replace(obj, metadata=replace(obj.metadata, resource_version=""))
+            )
         self.record((how, type(obj).__name__, obj.metadata.name), tree)
 
     async def watch(self, kind, stack):
@@ -273,8 +282,9 @@ async def observe(cluster_class, action, seed):
 
 # The controller checks nodes every five seconds, so one seed can hide a heartbeat that is counted too late.
 @pytest.mark.parametrize(("seed", "name"), [*enumerate(ACTIONS), (0, "partition"), (1, "partition")])
-def test_a_client_sees_the_same_with_and_without_skipped_renewals(seed, name):
-    expected, all_requests = run(observe(OrdinaryCluster, ACTIONS[name], seed))
+def test_a_client_sees_the_same_with_and_without_the_shortcuts(seed, name):
+    with patch.dict(generator._REMEMBERED_RESULTS, clear=True), patch.dict(generator.ENCODERS, clear=True):
+        expected, all_requests = run(observe(OrdinaryCluster, ACTIONS[name], seed))
     seen, requests = run(observe(Cluster, ACTIONS[name], seed))
     assert requests < all_requests - 60
     assert seen.keys() == expected.keys()
