@@ -19,10 +19,10 @@ DESCRIPTION = (
     "Each round restarts both sides. One is etcd on a tmpfs, kube-apiserver, and the controller manager and scheduler "
     "with client limits of 5,000 requests per second. The other is `kube up --nodes 0` with three store members. The "
     "rows run in order on one cluster, each when the servers are idle, over HTTPS and HTTP/1.1, with an "
-    "administrator's token and one connection per worker or watcher. Except in the Deployment, the pods all differ "
-    "and name a scheduler that does not exist. The informer uses protobuf, and HTTP/2 if the server offers it. A "
-    "ratio is the median of the rounds' ratios, and is above 1 if kube-actors is ahead. Checked: every response, the "
-    "number of events of each watcher, and the number of pods in each list."
+    "administrator's token and one connection per worker or watcher. Except in the Deployment, the pods name a "
+    "scheduler that does not exist, and by default they all differ. The informer uses protobuf, and HTTP/2 if the "
+    "server offers it. A ratio is the median of the rounds' ratios, and is above 1 if kube-actors is ahead. Checked: "
+    "every response, the number of events of each watcher, and the number of pods in each list."
 )
 PHASES = (
     "start",
@@ -57,6 +57,9 @@ def add_options(parser: Parser) -> None:
         7000,
         "pods created on 1, 16 and 64 connections, split 1:3:3; a seventh as many in protobuf",
     )
+    parser.add_argument(
+        "--one-template", action="store_true", help="send pods that differ only in their names"
+    )
     parser.option("--replicas", 1000, "replicas of the Deployment")
     parser.add_argument(
         "--informer",
@@ -87,9 +90,8 @@ def turn(
     if set(options.rows) != {"start"}:
         if kubernetes is not None:
             kubernetes.components(cluster)
-        yield from load(
-            Target(cluster.admin, "bench", cluster.pids, pods_differ=True), cluster.folder / "config", options
-        )
+        target = Target(cluster.admin, "bench", cluster.pids, pods_differ=not options.one_template)
+        yield from load(target, cluster.folder / "config", options)
     if "start" in options.rows:
         yield start
 
