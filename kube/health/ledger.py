@@ -60,9 +60,8 @@ class Health(Struct, frozen=True):
     """
 
     def to_dict(self) -> dict[str, Any]:
-        """Returns the result in a form that can be encoded as JSON."""
-        checks = [to_builtins(each) for each in self.checks]
-        return {"status": self.status, "can_serve": self.can_serve, "checks": checks}
+        """Returns ``status`` and ``checks`` in a form that can be encoded as JSON."""
+        return {"status": self.status, "checks": [to_builtins(each) for each in self.checks]}
 
     def __bool__(self) -> bool:
         # By default, `if await cluster.health()` would pass for every cluster.

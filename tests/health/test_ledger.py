@@ -26,7 +26,6 @@ def test_the_worst_evidence_decides_in_any_order():
         check = {"area": "host", "name": "disk", "status": "unhealthy", "detail": "seen unhealthy"}
         assert json.loads(json.dumps(ledger.summarize().to_dict())) == {
             "status": "unhealthy",
-            "can_serve": True,
             "checks": [check],
         }
 
