@@ -185,7 +185,8 @@ def test_a_period_without_copies_is_a_gap_in_the_chart_that_is_named_like_its_ro
     measurement = rows.Measurement(due=array("d", [0, 9]), ended=array("d", [0.5, 10]))
     measurement.times["copy ready"].extend([0.5, 1])
     _, times = build_step_timelines("create", measurement)
-    assert (times.title, times.series["max"]) == ("create: copy ready", [500, *[None] * 8, 1000])
+    # Scripts call max and sum on the stored values, so they stay numbers.
+    assert (times.title, times.series["max"]) == ("create: copy ready", [500, *[0] * 8, 1000])
     drawn = page.page("w", [Result(benchmark="b", rows=[], timelines=[times])])
     assert [each.count("M") for each in re.findall(r'class="line l\d" d="([^"]*)"', drawn)] == [2, 2]
     assert "max: no samples" in drawn

@@ -4,7 +4,6 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from html import escape
-from itertools import zip_longest
 from math import log10
 
 from kube.bench.reporting import busy, overview, sweep_plot
@@ -181,21 +180,23 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
 
 def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
     """The timelines that are ``alike`` share their scales."""
-    columns = (column for each in alike for column in zip_longest(*each.series.values()))
-    known = [[value for value in column if value is not None] for column in columns]
-    highest = max(sum(values) if timeline.is_stacked else max(values, default=0) for values in known)
+    values = [series for each in alike for series in each.series.values()]
+    if timeline.is_stacked:
+        values = [list(map(sum, zip(*each.series.values(), strict=True))) for each in alike]
     marks = [Outage(begin=at, end=at, what=step) for step, at in timeline.marks.items()]
     marks += [Outage(begin=each.begin, end=each.end, what=each.what) for each in timeline.failures]
     scale = charts.ChartScale(
         seconds=max(each.period * len(series) for each in alike for series in each.series.values()),
         period=timeline.period,
-        top=1.05 * highest or 1.0,
+        top=1.05 * max(map(max, values)) or 1.0,
         text=figure,
         outages=tuple(marks),
     )
     if timeline.is_stacked:
-        areas = {name: [each or 0 for each in values] for name, values in timeline.series.items()}
-        drawn = charts.draw_stacked_chart(areas, scale, "l")
+        drawn = charts.draw_stacked_chart(timeline.series, scale, "l")
+    elif timeline.unit == "milliseconds":  # a duration of 0 stands for a period without samples
+        with_gaps = {name: [each or None for each in series] for name, series in timeline.series.items()}
+        drawn = charts.draw_line_chart(with_gaps, scale)
     else:
         drawn = charts.draw_line_chart(timeline.series, scale)
     if timeline.failures:

@@ -28,9 +28,7 @@ class Report:
         return self.result.rows[-1]
 
     def timeline(self, title: str, unit: str, period: float, series: dict[str, list[float]]) -> None:
-        self.result.timelines.append(
-            Timeline(title, unit, period, {name: [*values] for name, values in series.items()})
-        )
+        self.result.timelines.append(Timeline(title, unit, period, series))
 
     def note(self, text: str) -> None:
         if text not in self.result.notes:

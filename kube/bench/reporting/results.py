@@ -80,8 +80,8 @@ class Timeline(Struct):
     unit: str
     period: float
     """Seconds."""
-    series: dict[str, list[float | None]]
-    """None stands for a period without samples."""
+    series: dict[str, list[float]]
+    """In a step's durations, 0 stands for a period without samples."""
     is_stacked: bool = False
     marks: dict[str, float] = {}
     """The second at which each step began."""

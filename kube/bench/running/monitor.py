@@ -35,7 +35,7 @@ class RunTimeline:
 
     def build(self, counts: list[int]) -> Timeline:
         """Shows the copies if the run had no pods."""
-        columns: list[list[float | None]] = [list(each) for each in zip(*self._points, counts, strict=True)]
+        columns: list[list[float]] = [list(each) for each in zip(*self._points, counts, strict=True)]
         *pods, unready, copies = columns
         if not any(map(any, [*pods, unready])):
             return Timeline(
@@ -59,9 +59,9 @@ def build_step_timelines(step: str, measurement: Measurement) -> list[Timeline]:
     for due, ended in zip(measurement.due, measurement.ended, strict=True):
         index = min(int((ended - measurement.began) / period), len(periods) - 1)
         periods[index].append(1e3 * (ended - due))
-    rates: dict[str, list[float | None]] = {"finished": [len(each) / period for each in periods]}
-    durations: dict[str, list[float | None]] = {
-        name: [percentile(each, rank) if each else None for each in periods]
+    rates = {"finished": [len(each) / period for each in periods]}
+    durations = {
+        name: [percentile(each, rank) if each else 0.0 for each in periods]
         for name, rank in (("p50", 50), ("max", 100))
     }
     names = (name for name in (COPY_READY, COPY_GONE) if measurement.times.get(name))

@@ -66,7 +66,7 @@ def read(path: Path) -> Result:
 
 
 def _correct_labels(result: Result) -> Result:
-    """Releases up to 0.10.0 misnamed the units of memory and one chart, and wrote 0 for its periods without samples."""
+    """Releases up to 0.10.0 misnamed the units of memory and one chart."""
     units = {"KB": "KiB", "MB": "MiB"}
     for row in result.rows:
         if row.name != "the directory":  # store/open does count powers of ten
@@ -75,7 +75,6 @@ def _correct_labels(result: Result) -> Result:
         each.unit = units.get(each.unit, each.unit)
         if each.title == f"{each.step}: latency":
             each.title = f"{each.step}: time until a copy is finished"
-            each.series = {name: [value or None for value in values] for name, values in each.series.items()}
     return result
 
 
