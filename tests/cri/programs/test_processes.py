@@ -248,8 +248,9 @@ async def test_a_service_that_is_created_much_later_restarts_the_container_if_it
 
 @pytest.mark.parametrize("order", [("caller", "web"), ("web", "caller")])
 async def test_a_server_with_the_services_port_in_its_code_is_reached_in_either_order(port, order):
-    code = f"import socket; s = socket.create_server(('127.0.0.1', {port})); print(1); s.accept()[0].send(b'fixed')"
-    programs = {"web": python(f"{code}; s.accept()"), "caller": without_hook(python(CALL, port))}
+    code = f"import socket; s = socket.create_server(('127.0.0.1', {port})); print(1, flush=True)"
+    web = python(f"{code}; s.accept()[0].send(b'fixed'); s.accept()")
+    programs = {"web": web, "caller": without_hook(python(CALL, port))}
     async with Cluster(programs=programs, manifests=build_service("db", ports=[{"port": port}])) as cluster:
         for name in order:
             await cluster.client.apply(build_pod(name, image=name, env=env(DB_HOST="db"), spec=ONCE))
