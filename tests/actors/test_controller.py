@@ -12,10 +12,13 @@ from kube.apimachinery.errors import already_exists, conflict, forbidden, intern
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
+from kube.base.clock import LoopClock
 from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.concurrency.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
+from kube.health.ledger import HUNG_SECONDS, Entry
+from kube.simulation.loop import run
 from tests.clock import FakeClock
 
 
@@ -433,3 +436,23 @@ async def test_the_causes_of_a_backlog_are_kept_until_the_queue_is_empty(system)
         await settle()
         assert backlog.causes == causes
         reconciler.gates[key].set()
+
+
+@pytest.mark.parametrize(("deferred", "status"), [(False, "not checked"), (True, "unhealthy")])
+def test_a_backlog_is_excused_by_periodic_work_but_not_by_deferred_work(deferred, status):
+    class Slow:
+        async def reconcile(self, key):
+            await asyncio.sleep(5)
+            return Result(1, deferred=deferred)
+
+    async def main():
+        actor, entry = ControllerActor("test", Slow()), Entry()
+        async with ActorSystem(clock=LoopClock(0)) as system:
+            ref = system.spawn(lambda: actor, name="controller")
+            for key in range(20):
+                ref.tell(str(key))
+            await asyncio.sleep(2 * HUNG_SECONDS)
+            actor.judge_queue(entry)
+        assert entry.status == status
+
+    run(main())

@@ -139,3 +139,8 @@ async def test_an_invalid_selector_fails_the_actor():
         await asyncio.wait_for(ref.wait_stopped(), 60)
         with pytest.raises(ActorStoppedError, match="colour"):
             await ref.ask(1, timeout=1)
+
+
+def test_passing_the_actor_in_place_of_its_context_is_explained():
+    with pytest.raises(TypeError, match=r"pass the actor's self\.context, not Reader"):
+        subscribe(Reader(None, []), None, ConfigMap)

@@ -89,3 +89,9 @@ def test_configuring_again_replaces_and_unconfiguring_undoes(stream):
     assert stream.getvalue().count("once") == 1
     reset_logging_config()
     assert (list(root.handlers), root.level, root.propagate) == before
+
+
+def test_a_programs_own_warnings_are_all_printed_if_logging_is_not_configured():
+    code = "from kube.base.logging import get_logger\nfor _ in range(2): get_logger('mine').warning('again')"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert done.stderr.split() == ["again", "again"]

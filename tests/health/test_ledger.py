@@ -1,11 +1,14 @@
 """Only evidence makes a part healthy."""
 
 import json
+from contextlib import closing
 from itertools import permutations
 
 import pytest
 
-from kube.health.ledger import Ledger, Recurrence, WaitTracker
+from kube.health.evidence import Evidence, record_end
+from kube.health.ledger import BACKLOG_SECONDS, BacklogTrend, Ledger, Recurrence, WaitTracker
+from tests.clock import FakeClock
 
 
 def test_a_part_without_evidence_keeps_the_result_from_being_healthy():
@@ -64,3 +67,18 @@ def test_a_symptom_is_unhealthy_only_without_another_cause():
     assert str(ledger.summarize()) == "[unhealthy] symptom: writes fail"
     ledger.open_entry("store", "cause").record("unhealthy", "no quorum")
     assert str(ledger.summarize()) == "[unhealthy] cause: no quorum\n[not checked] symptom: writes fail"
+
+
+def test_a_queue_that_has_stopped_shrinking_is_not_draining():
+    trend = BacklogTrend()
+    checks = (0, 100), (1, 50), (2, 50), (2 + BACKLOG_SECONDS, 50)
+    assert [trend.is_draining(*each) for each in checks] == [False, True, True, False]
+
+
+async def test_the_failure_of_a_part_is_not_reported_for_its_successor():
+    ledger = Ledger()
+    ledger.open_entry("your code", "informer").record("not checked", "it has not synced yet")
+    with closing(Evidence(FakeClock())) as evidence:
+        record_end("informer", OSError("broken"), evidence.clock)
+        evidence.check_parts(ledger)
+    assert str(ledger.summarize()) == "[not checked] informer: it has not synced yet"

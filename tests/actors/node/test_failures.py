@@ -200,3 +200,12 @@ async def test_a_deployment_is_no_longer_ready_when_its_only_node_has_been_evict
         await whole.client.wait_for("deployment/web")
         await whole.kill_node("node-0", evict=True)
         assert not (await whole.client.get("deployment/web")).status.ready_replicas
+
+
+@virtual
+async def test_the_health_check_names_a_failure_only_until_it_ends():
+    async with cluster(nodes=1) as whole:
+        await whole.fail_node("node-0", "heartbeats")
+        assert "injected failure" in str(await whole.health())
+        await whole.repair_node("node-0", "heartbeats")
+        assert "injected failure" not in str(await whole.health())

@@ -1,15 +1,19 @@
 """How long it takes to stop many actors, and what ends the wait."""
 
 import asyncio
+import gc
+import weakref
+from types import SimpleNamespace
 
 import pytest
 
 from kube import Cluster
 from kube.actors import Actor, ActorSystem, MailboxSpec, Overflow, Strategy, Supervision
+from kube.actors.controller import ControllerActor
 from kube.actors.runtime.ref import get_mailbox
 from kube.base.clock import LoopClock
 from kube.simulation.loop import run
-from tests.actors.runtime.harness import Stage, busy, crash, staged
+from tests.actors.runtime.harness import Stage, busy, crash, finish, staged
 
 
 @pytest.mark.parametrize("has_parents", [False, True])
@@ -141,3 +145,94 @@ async def test_supervision_takes_the_name_of_a_strategy_and_any_backoff(stage):
     stage.spawn("p", supervision=plan)
     first, _ = stage.spawn("a", "p"), stage.spawn("b", "p")
     assert await stage.record_hooks(first, crash) == "-b -a +a +b"
+
+
+@pytest.mark.parametrize("drain", [False, True])
+@staged
+async def test_an_idle_actor_stops_without_a_task(stage, drain):
+    ref = stage.spawn("a", cleanup=lambda _: stage.seen.append(asyncio.all_tasks()))
+    before = asyncio.all_tasks()
+    await stage.system.stop_actor(ref, drain=drain)
+    assert stage.seen == [before]
+
+
+@staged
+async def test_a_draining_actor_is_stopping_and_its_queued_messages_are_not_replaced(stage):
+    ref = stage.spawn("a", mailbox=MailboxSpec(overflow=Overflow.COALESCE, key=type))
+    ref.tell(busy(10))
+    ref.tell("queued")
+    stopping = asyncio.create_task(stage.system.stop_actor(ref, drain=True))
+    await asyncio.sleep(1)
+    assert stage.system.describe()[0].state == "stopping"
+    assert not ref.tell("late")
+    await stopping
+    assert stage.seen == ["queued"]
+
+
+@staged
+async def test_a_child_whose_backoff_ends_while_its_parent_stops_is_not_restarted(stage):
+    parent = stage.spawn_supervisor(Strategy.ONE_FOR_ONE)
+    first = stage.spawn("a", "p")
+    stage.spawn("b", "p", stop_timeout=10, cleanup=busy(5))
+    first.tell(crash)
+    await asyncio.sleep(0.1)
+    await stage.system.stop_actor(parent)
+    assert stage.hooks == ["+p", "+a", "+b", "-a", "-b", "-p"]
+
+
+@staged
+async def test_a_monitor_from_the_last_hook_does_not_reach_the_next_instance(stage):
+    other = stage.spawn("other")
+    ref = stage.spawn("a", cleanup=lambda context: context.monitor(other))
+    assert await stage.record_hooks(ref, crash) == "-a +a"
+    assert await stage.record_hooks(other, finish) == "-other"
+    assert not stage.seen
+
+
+@staged
+async def test_finished_monitors_do_not_pile_up(stage):
+    stage.spawn("a")
+    mailboxes = weakref.WeakSet()
+    for _ in range(20):
+        ref = stage.spawn("b")
+        mailboxes.add(get_mailbox(ref))
+        stage.contexts["a"].monitor(ref)
+        await stage.record_hooks(ref, finish)
+    stage.seen.clear()
+    gc.collect()
+    assert len(mailboxes) < 5
+
+
+def test_a_cancellation_does_not_shorten_the_stop_of_a_built_in_actor():
+    async def finish_slowly():
+        await asyncio.sleep(30)
+        finished.append(True)
+
+    async def leave_block():
+        actor = ControllerActor("built in", SimpleNamespace(reconcile=None))
+        actor.stop_timeout = 60
+        actor.on_stop = finish_slowly
+        async with ActorSystem() as system:
+            await system.start(lambda: actor, name="a")
+
+    async def main():
+        task = asyncio.create_task(leave_block())
+        await asyncio.sleep(1)
+        task.cancel()
+        await asyncio.wait([task])
+
+    finished = []
+    run(main())
+    assert finished
+
+
+@pytest.mark.parametrize("is_awaited", [False, True])
+@staged
+async def test_a_failure_of_the_system_is_logged_only_if_no_caller_waits_for_it(stage, caplog, is_awaited):
+    stage.system.logs_unawaited_failure = True
+    asyncio.get_running_loop().call_later(1, stage.system.on_root_failed, OSError("broken"))
+    if not is_awaited:
+        await asyncio.sleep(2)
+    with pytest.raises(OSError, match="broken"):
+        await stage.system.wait()
+    assert ("the cluster has failed" in caplog.text) is not is_awaited

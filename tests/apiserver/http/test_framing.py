@@ -39,6 +39,7 @@ def test_a_response_without_a_body_has_no_content_length(status):
     assert b"Content-Length" not in encode_response_head(status, "", (), length=0, close=False, now=NOW)
 
 
-def test_a_header_value_cannot_contain_a_line_break():
+@pytest.mark.parametrize("end", ["\r\n", "\r", "\n"])
+def test_a_header_value_cannot_contain_a_line_break(end):
     with pytest.raises(ValueError, match="Audit-Id"):
-        encode_response_head(200, "", [("Audit-Id", "a\r\nSet-Cookie: b")], length=0, close=False, now=NOW)
+        encode_response_head(200, "", [("Audit-Id", f"a{end}Set-Cookie: b")], length=0, close=False, now=NOW)

@@ -8,6 +8,7 @@ import pytest
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.wire import pem
+from kube.base.wire.certificates import iter_pem_blocks
 
 AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
 PAIR = AUTHORITY.issue_client_cert("jane", [], time.time())
@@ -60,3 +61,9 @@ def test_a_chain_is_loaded_from_memory():
 def test_an_unusable_pem_is_reported(certificate, key, message):
     with pytest.raises(pem.PEMError, match=message):
         pem.load_cert_chain_from_pem(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), certificate, key)
+
+
+@pytest.mark.parametrize("rest", ["", "YQ==\n-----END B-----\n", "Y\n-----END A-----\n"])
+def test_a_malformed_block_is_skipped(rest):
+    blocks = iter_pem_blocks(f"-----BEGIN A-----\n{rest}{TEXT}")
+    assert [each.type for each in blocks] == ["CERTIFICATE"]

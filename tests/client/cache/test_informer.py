@@ -10,6 +10,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
 from kube.client.cache.informer import Informer
+from kube.health.ledger import Ledger
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 
@@ -166,3 +167,11 @@ async def test_waiting_for_an_informer_that_does_not_run_fails(world):
     await informer.aclose()
     with pytest.raises(RuntimeError, match="closed before it was synced"):
         await waiting
+
+
+async def test_an_informer_that_has_not_called_a_handler_is_healthy(world):
+    ledger = Ledger()
+    async with world.informer() as informer:
+        await informer.wait_synced()
+        informer.check_health(ledger)
+    assert ledger.summarize().status == "healthy"

@@ -53,3 +53,8 @@ def test_certificates_make_it_secure_and_come_in_pairs() -> None:
     for half in ({"cert_file": "c"}, {"key_file": "k"}):
         with pytest.raises(EtcdURLError, match="together"):
             parse_url("etcd://host", **half)
+
+
+def test_complete_credentials_cause_no_warning(caplog: pytest.LogCaptureFixture) -> None:
+    parse_url("etcd://me:secret@host", cert_file="client.crt", key_file="client.key")
+    assert not caplog.records

@@ -70,3 +70,12 @@ def test_a_directory_of_etcd_is_refused_and_not_changed(tmp_path: Path) -> None:
     with pytest.raises(DataDirectoryError, match=r"data directory of etcd: .* kube store snapshot restore"):
         open_store(tmp_path, 1, random.Random(1))
     assert files(tmp_path) == [log]
+
+
+def test_no_salvage_is_suggested_if_the_members_are_unreadable_too(tmp_path: Path) -> None:
+    open_store(tmp_path, 1, random.Random(1)).close()
+    for file in files(tmp_path):
+        file.write_bytes(b"")
+    with pytest.raises(DataDirectoryError, match="can't be trusted") as raised:
+        open_store(tmp_path, 1, random.Random(2))
+    assert "can be read" not in str(raised.value)

@@ -16,7 +16,9 @@ from tests.actors.network.programs.world import (
     service,
 )
 from tests.platforms import needs
+from tests.proxy.objects import endpoint, endpoint_slice
 from tests.store.waiting import until
+from tests.work import record_calls
 
 
 def two_ports(ports):
@@ -127,3 +129,26 @@ async def test_a_new_client_does_not_try_to_bind_the_addresses_of_earlier_ones(w
     world.put(service(ports[0]))
     addresses = [(await world.link_host(world.start_pod(name)), ports[0]) for name in "abc"]
     assert [each.args[0] for each in bind.call_args_list] == addresses
+
+
+@needs.proc
+async def test_a_services_host_variable_gets_the_held_port_only_after_the_server_has_bound_it(world, ports):
+    port = ports[0]
+    world.put(service(port))
+    client, web = world.start_pod("a"), world.start_pod("web", WEB_IP)
+    address = world.network.link_service(client, service(), port)[0], port
+    assert world.network.list_unserved_addresses(client) == {address: "web"}
+    assert world.network.reserve_fixed_port(web, port)
+    assert world.network.list_unserved_addresses(client) == {}
+
+    await world.serve(web)  # the pod counts as started, but does not listen on the held port yet
+    world.put(endpoint_slice(endpoint(WEB_IP), ports=(("", "TCP", port),)))
+    world.network.prepare_for_process(client, is_exec=False)
+    assert not is_bound(address)
+    await world.serve(web, port)
+    world.network.prepare_for_process(client, is_exec=False)
+    assert is_bound(address)
+
+    with record_calls() as calls:
+        world.network.prepare_for_process(client, is_exec=False)
+    assert "_list_sockets" not in calls  # it reads all listening sockets of the host

@@ -1,4 +1,4 @@
-"""A signer cannot change the decision about a certificate signing request."""
+"""What a signer, and only a signer, may change in a request for a certificate."""
 
 import pytest
 
@@ -6,8 +6,17 @@ from kube.api.types.certificates_v1 import (
     CertificateSigningRequest,
     CertificateSigningRequestCondition,
     CertificateSigningRequestStatus,
+    PodCertificateRequest,
+    PodCertificateRequestStatus,
 )
-from kube.apiserver.registry.auth.certificates import CertificateStatusStrategy, CertificateStrategy
+from kube.apimachinery.errors import ApiError
+from kube.apiserver.authorization.interface import DENY_ALL
+from kube.apiserver.registry.auth.certificates import (
+    CertificateStatusStrategy,
+    CertificateStrategy,
+    PodCertificateStatusStrategy,
+)
+from kube.apiserver.registry.strategy import Strategy
 
 
 def with_conditions(text):
@@ -29,3 +38,13 @@ def test_a_changed_decision_is_restored_and_an_added_one_is_left_to_validation(c
         ctx, with_conditions(sent), with_conditions("Other:old Approved:old")
     )
     assert [f"{each.type}:{each.reason}" for each in prepared.status.conditions] == validated.split()
+
+
+async def test_only_a_change_of_a_pod_certificates_status_needs_the_permission_to_sign(context):
+    ctx = context("podcertificaterequests", "certificates.k8s.io")
+    strategy = PodCertificateStatusStrategy(Strategy(ctx.resource), DENY_ALL)
+    old = PodCertificateRequest()
+    await strategy.check_permissions(ctx, PodCertificateRequest(), old)
+    issued = PodCertificateRequest(status=PodCertificateRequestStatus(certificate_chain="chain"))
+    with pytest.raises(ApiError, match="is not permitted to"):
+        await strategy.check_permissions(ctx, issued, old)
