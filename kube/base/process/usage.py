@@ -20,8 +20,7 @@ def read_cpu_seconds(pid: int, *, with_children: bool = False) -> float:
 
 def read_cpu_clock(pid: int) -> float:
     """Is more exact than the ticks in /proc. Needs Linux. Raises OSError."""
-    assert sys.platform != "win32"
-    return time.clock_gettime(~pid << 3 | 2)  # the clock that clock_getcpuclockid(3) names
+    return float(time.clock_gettime(~pid << 3 | 2))  # the clock that clock_getcpuclockid(3) names
 
 
 def read_resident_bytes(pid: int | None = None) -> int:

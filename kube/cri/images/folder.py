@@ -246,13 +246,12 @@ def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
     """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
     file = path.open("ab")
     try:
-        if sys.platform == "win32" or try_lock(file.fileno(), wait=wait):
-            return file
+        if sys.platform != "win32" and not try_lock(file.fileno(), wait=wait):
+            raise BlockingIOError(errno.EAGAIN, "another process has locked the file", str(path))
     except BaseException:
         file.close()
         raise
-    file.close()
-    raise BlockingIOError(errno.EAGAIN, "another process has locked the file", str(path))
+    return file
 
 
 def _write_atomically(path: Path, content: bytes, *, is_synchronized: bool = True) -> None:

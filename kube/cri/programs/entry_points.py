@@ -6,6 +6,7 @@ import shutil
 import site
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -145,6 +146,7 @@ def find_executable(
 
 
 def is_on_noexec_mount(path: str) -> bool:
-    if sys.platform != "linux":
-        return False
-    return os.path.exists(path) and bool(os.statvfs(path).f_flag & os.ST_NOEXEC)  # noqa: PTH110  # os.path.exists never raises
+    if sys.platform == "linux":
+        with suppress(OSError, ValueError):
+            return bool(os.statvfs(path).f_flag & os.ST_NOEXEC)
+    return False

@@ -10,7 +10,6 @@ changes if something is stored in them.
 
 import os
 import stat
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -113,7 +112,6 @@ def _is_empty(path: Path) -> bool:
 
 def _open_locked(path: Path, *, is_exclusive: bool) -> int:
     """Raises OSError if another cluster has a conflicting lock."""
-    assert sys.platform != "win32"
     with ExitStack() as on_failure:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
         on_failure.callback(os.close, descriptor)

@@ -51,7 +51,6 @@ def _parse_signal(word: str) -> int | None:
 
 def _run_pgrep(original: str, arguments: list[str], pids: set[int]) -> NoReturn:
     """A container's process groups have no other members, so they serve as a further criterion."""
-    assert sys.platform != "win32"
     tool = Path(original).name
     if inverse := next(filter(_INVERSE_PATTERN.fullmatch, arguments), ""):
         _refuse(f"{tool} {inverse}")
