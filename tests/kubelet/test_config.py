@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import Taint
-from kube.kubelet.config import KubeletConfig
+from kube.kubelet.config import ExtraMount, KubeletConfig
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,15 @@ def test_the_error_names_the_wrong_value(given, message):
 
 def test_amounts_may_be_numbers():
     assert KubeletConfig(node_name="n", capacity={"cpu": 96}).capacity == {"cpu": 96}
+
+
+@pytest.mark.parametrize(("name", "warns"), [("hugepages-32Mi", False), ("ephemeral-storag", True)])
+def test_only_a_resource_that_no_pod_can_request_gets_a_warning(name, warns, caplog):
+    KubeletConfig(node_name="n", capacity={name: "0"})
+    assert ("no pod can request" in caplog.text) == warns
+
+
+@pytest.mark.parametrize(("path", "warns"), [("/mnt/absolute", False), ("mnt/relative", True)])
+def test_only_a_relative_path_in_the_node_gets_a_warning(path, warns, tmp_path, caplog):
+    ExtraMount(path, str(tmp_path))
+    assert ("no volume can match" in caplog.text) == warns

@@ -12,6 +12,7 @@ from kube.scenarios.reporting.summary import describe_non_availability_problems,
 from kube.scenarios.result import Result
 from kube.scenarios.run import simulate
 from kube.scenarios.virtual_cluster import DISABLED_CONTROLLERS
+from tests.scenarios.objects import play, workload
 
 SCENARIO = """\
 duration: 12m
@@ -182,3 +183,7 @@ workloads:
     result = run(tmp_path, text)
     assert (max(result.nodes_in_use), result.nodes_in_use[-1]) == (3, 0)
     assert dict(format_key_figures(result))["nodes in use on average"] == "1.5"
+
+
+def test_a_node_with_a_pod_of_a_deployment_is_in_use(tmp_path: Path) -> None:
+    assert play(tmp_path, workload("web")).nodes_in_use[-1] == 1

@@ -8,6 +8,7 @@ import warnings
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from textwrap import dedent
+from types import SimpleNamespace
 
 import lightkube
 import pytest
@@ -206,3 +207,15 @@ def test_an_unused_fault_whose_text_is_not_utf_8_is_reported_under_xdist(tmp_pat
     run = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert run.returncode == 0, run.stdout
     assert r'"drop name=caf\udce9" never matched a request' in run.stdout
+
+
+@pytest.mark.parametrize(
+    ("count", "ending"), [(0, []), (20, ["  p19 (in test_job)"]), (22, ["  and 2 more"])]
+)
+def test_the_summary_names_at_most_twenty_pods_that_succeeded_only_in_simulation(
+    count: int, ending: list[str]
+) -> None:
+    pods = [f"p{number:02}" for number in range(count)]
+    report = SimpleNamespace(nodeid="test_job", kube_simulated_successes=pods)
+    lines = list(plugin._describe_simulated_successes({"passed": [report]}))
+    assert lines[-2:-1] == ending

@@ -220,3 +220,8 @@ def test_the_library_that_a_fresh_library_imports_is_named(run_shop, tmp_path):
     (note,) = run_shop("import box_office", fresh_modules=["box_office"])
     assert 'state of tickets. Pass fresh_modules=["box_office", "tickets"].' in note
     assert not run_shop("import box_office", fresh_modules=["box_office", "tickets"])
+
+
+def test_fresh_modules_is_not_suggested_if_all_shared_libraries_are_compiled(run_shop):
+    (note,) = run_shop("import psutil")
+    assert "fresh_modules" not in note

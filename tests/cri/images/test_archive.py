@@ -116,3 +116,13 @@ def test_an_ordinary_user_without_newuidmap_is_told_the_package(tmp_path, monkey
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     with pytest.raises(RuntimeServiceError, match=r"unshare: .* need the program newuidmap.*Install"):
         asyncio.run(ImageStore(tmp_path / "images").import_archive(tmp_path / "saved.tar"))
+
+
+@pytest.mark.parametrize("target", ["absent", "manifest.json"], ids=["broken", "circular"])
+async def test_a_link_that_leads_to_no_file_is_refused(store, tmp_path, target):
+    link = tarfile.TarInfo("manifest.json")
+    link.type, link.linkname = tarfile.SYMTYPE, target
+    with tarfile.open(tmp_path / "saved.tar", "w") as archive:
+        archive.addfile(link)
+    with pytest.raises(RuntimeServiceError, match=r"manifest\.json in the archive is not a file"):
+        await store.import_archive(tmp_path / "saved.tar")

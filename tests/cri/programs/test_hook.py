@@ -359,6 +359,7 @@ async def test_a_server_of_the_host_behind_a_services_variable_is_announced(clus
     with socket.create_server((ip, port)):
         await cluster.client.apply(build_pod("second", image="off"))
         await wait_for_message(cluster.client, "second", f"connects to $STORE_SERVICE_HOST:{port}")
+    assert not any(f"localhost:{port}" in each.message for each in await cluster.client.events("pod/second"))
     assert not await cluster.client.list(
         "events", field_selector="reason=OtherServer,involvedObject.name=first"
     )
@@ -393,3 +394,8 @@ async def test_a_port_that_the_kernel_chose_is_not_moved_when_it_is_bound_again(
 
 async def test_the_hooks_code_has_no_file_that_coverage_would_count(cluster):
     assert (await run(cluster, "print(socket.socket.connect.__code__.co_filename)")).startswith("<")
+
+
+@needs.unix_sockets
+async def test_the_path_of_a_unix_socket_is_not_searched_for_a_port(cluster):
+    await run(cluster, "socket.socket(socket.AF_UNIX).bind('s'); os.unlink('s')")

@@ -15,6 +15,7 @@ from kube.cri.programs.directories import PodDirectories
 from kube.cri.programs.log_store import LogStore
 from kube.cri.programs.output import ProgramOutput
 from kube.kubelet.containers.logs import read_log
+from tests.work import record_calls
 
 LINES = [b"%0999d\n" % number for number in range(300)]
 
@@ -178,3 +179,30 @@ async def test_the_logs_of_earlier_runs_count_towards_the_total_limit(tmp_path, 
         async with aclosing(restart(tmp_path, *names)) as store:
             write(store, name)
     assert measure(tmp_path) <= 500_000
+
+
+async def test_a_log_is_saved_even_after_the_store_has_closed(store, tmp_path):
+    await store.aclose()
+    write(store, "a", LINES[:1])
+    assert await read(restart(tmp_path, "a").open("a")) == LINES[:1]
+
+
+async def test_the_lines_of_a_chunk_share_one_read_of_the_file(store):
+    log = write(store, "a")
+    with record_calls() as calls:
+        assert [log.read_line(each).text for each in range(10)] == LINES[:10]
+    assert calls.count("_read_chunk") == 1
+
+
+async def test_a_log_without_readers_is_removed_without_loading_its_files(store):
+    write(store, "a")
+    await store.wait_until_synced()
+    with record_calls() as calls:
+        store.remove_pod("a")
+    assert log_files.LogFiles.keep.__name__ not in calls
+
+
+def test_a_file_without_lines_is_not_kept_for_readers(tmp_path):
+    files = log_files.LogFiles(lambda: tmp_path, "a", id)
+    files.append([])
+    assert files.keep(0) is None

@@ -1,15 +1,23 @@
 """Programs are measured, and can be held to the size of the machine."""
 
+import asyncio
 import sys
 from contextlib import aclosing
 
 import pytest
 
-from kube import Cluster
+from kube import Cluster, ImageRule
 from kube.base.process import machine_size
+from kube.cri.interface import ContainerConfig, PodSandboxConfig
 from kube.cri.programs import capacity
+from kube.cri.programs.processes.usage import enforce_memory_limits
+from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.programs.running import ContainerProcessOrTask
+from kube.simulation.loop import run
+from tests.clock import FakeClock
 from tests.cri.programs.workloads import build_pod, idle, wait_for_message
 from tests.platforms import needs
+from tests.simulation.patches.runs import simulate
 
 FORKING = """
 import os, sys, time
@@ -124,3 +132,25 @@ async def test_the_cpu_time_of_ended_children_counts():
         programs={"web": [sys.executable, "-c", BUSY_CHILD]}, manifests=build_pod()
     ) as cluster:
         assert (await measure_when_ready(cluster, "web")).cpu.usage_core_nano_seconds >= 0.48e9
+
+
+def test_the_checks_of_memory_end_when_no_program_has_a_limit():
+    async def main():
+        program = ContainerProcessOrTask(ContainerConfig("main", "web", ""), None, None)
+        await asyncio.wait_for(enforce_memory_limits([program]), 60)
+
+    run(main())
+
+
+async def test_a_coroutine_gets_no_memory_limit():
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, fits_machine=True)) as runner:
+        rule, config = ImageRule(image="web", run=idle), ContainerConfig("main", "web", "")
+        program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), config, id)
+        runner.limit_memory(program, 1 << 40)
+        assert program.memory_limit == 0
+
+
+@pytest.mark.usefixtures("small_machine")
+def test_requests_on_virtual_time_are_not_compared_with_the_machine(caplog):
+    simulate(lambda kube_cluster: create_pods(kube_cluster.client, "abc"), programs={"web": idle})
+    assert "Programs request" not in caplog.text

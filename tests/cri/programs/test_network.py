@@ -14,7 +14,9 @@ from kube.cri.interface import ContainerConfig
 from kube.cri.programs import listeners, running
 from kube.cri.programs.listeners import is_session_listening
 from kube.cri.programs.network import PodNetwork, check_address, find_target_ports
+from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
+from kube.cri.programs.processes.hook_session import HookSession
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from tests.actors.network.programs import world as objects
 from tests.platforms import needs
@@ -151,3 +153,14 @@ def test_on_windows_a_server_is_found_although_its_address_could_be_reused(monke
     monkeypatch.setattr("kube.cri.programs.ports.os", SimpleNamespace(name="nt"))
     monkeypatch.setattr(socket.socket, "bind", bind)
     assert has_listener(8080)
+
+
+@pytest.mark.parametrize(("host", "is_exposed"), [("0.0.0.0", True), (LOOPBACK, False), ("::1", False)])
+async def test_without_a_list_of_listeners_a_port_on_loopback_stays_private(
+    network, pod, monkeypatch, host, is_exposed
+):
+    monkeypatch.setattr(running, "can_list_listeners", lambda: False)
+    program = add_program(pod, "main")
+    program.adopt_process_session(1 << 30)
+    await HookSession(network, pod, program, ProgramOutput()).add_port(40000, host)
+    assert await program.is_listening(40000) == is_exposed

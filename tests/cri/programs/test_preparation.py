@@ -15,12 +15,13 @@ from kube.cri.programs.control import ControlClient, ControlServer
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.network import PodNetwork
 from kube.cri.programs.ports import PortPool
-from kube.cri.programs.processes import api_access
+from kube.cri.programs.processes import admission, api_access
 from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ProgramPod
 from tests.actors.network.programs import world as objects
 from tests.clock import FakeClock
+from tests.cri.programs.workloads import idle
 
 SHOW = "import os; print(os.environ.get('HOME') == 'own', 'KUBE_PROGRAM_CONTROL' in os.environ)"
 
@@ -159,3 +160,36 @@ async def test_an_exec_does_not_count_as_a_start_for_which_services_hold_connect
         program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
         await program.execute([sys.executable, "-S", "-c", ""], None, None)
     assert calls == [False, True]
+
+
+async def test_a_port_of_another_pod_gets_an_event_but_no_warning_in_the_log(caplog):
+    messages = []
+    pod = ProgramPod("web", "default", record_event=lambda *event: messages.append(event[2]))
+    network = PodNetwork()
+    with closing(PortPool()) as pool:
+        port = pool.allocate()
+        pod.target_ports = frozenset([port])
+        assert network.reserve_fixed_port(ProgramPod("other", "default"), port)
+        with socket.create_server(("127.0.0.1", port)):
+            await run_process(pod, host_image=True, network=network)
+    assert "Another pod listens" in messages[-1]
+    assert "Another pod listens" not in caplog.text
+
+
+async def test_a_process_that_cannot_load_the_hook_gets_an_event_but_no_warning_in_the_log(caplog):
+    messages = []
+    rule = ImageRule(image="web", command=[sys.executable, "-I", "-S", "-c", ""])
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
+        runner.add_pod(ProgramPod("a", "a", record_event=lambda *event: messages.append(event[2])))
+        program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
+        await program.task
+    assert "not adapted" in " ".join(messages)
+    assert not [each for each in caplog.records if each.name == "kube.user"]
+
+
+async def test_no_file_descriptors_are_reserved_for_a_coroutine(monkeypatch):
+    monkeypatch.setattr(admission, "count_free_descriptors", lambda: admission._PER_START)
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
+        rule = ImageRule(image="web", run=idle)
+        await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
+        assert runner.admission.admit("b", lambda: None)

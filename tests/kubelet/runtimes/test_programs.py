@@ -1,6 +1,7 @@
 """The hooks, probes and termination messages of containers with programs."""
 
 import asyncio
+import sys
 from contextlib import aclosing
 from functools import partial
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from kube import Cluster
 from kube.api.types.core_v1 import Pod, Probe
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.cri.interface import NO_STATUS, ContainerState, ContainerStatus, PodStatus
+from kube.cri.programs.processes import admission
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.simulated.runtime import SimulatedRuntime
@@ -172,3 +174,15 @@ async def test_the_status_of_a_running_pod_does_not_wait_for_its_events(kube_clu
     await asyncio.sleep(1)
     monkeypatch.setattr(SourceEventRecorder, "give_head_start", lambda *_: asyncio.sleep(600))
     await client.wait_for("pod/web", lambda pod: pod.status.container_statuses[0].restart_count, timeout=30)
+
+
+async def test_a_container_that_waits_for_the_host_gets_one_event_for_all_retries(monkeypatch):
+    free = iter([0, 0, 0])
+    monkeypatch.setattr(admission, "count_free_descriptors", lambda: next(free, 1000))
+    monkeypatch.setattr("kube.kubelet.pods.container_start.RETRY_SECONDS", 0.01)
+    pod = build_pod(spec={"restartPolicy": "Never"})
+    async with Cluster(programs={"web": [sys.executable, "-S", "-c", ""]}, manifests=pod) as cluster:
+        async with cluster.client.watch("events", field_selector="reason=Started") as started:
+            await anext(started)
+        events = await cluster.client.events("pod/web")
+    assert [each.count for each in events if each.reason == "WaitingForHost"] == [1]

@@ -69,6 +69,7 @@ def test_groups_become_nodes():
         ("nodes:\n- name: Web\n", "f:2: nodes[0].name: a lowercase RFC 1123 subdomain"),
         ("nodes:\n- zones: [a/b]\n", "f:2: nodes[0].zones: label 'topology"),
         ("nodes:\n- taints: [x]\n", "f:2: nodes[0].taints: x is not KEY=VALUE:EFFECT"),
+        ("nodes:\n- taints: ['=a:NoExecute']\n", "f:2: nodes[0].taints: =a:NoExecute is not KEY=VALUE:EFFECT"),
         ("nodes:\n- name: a\n- name: a\n", "f:1: nodes: two groups have the name a"),
         ("failures:\n- for: 5m\n", "f:2: failures[0].at: a failure must set"),
         ("failures:\n- at: 5m\n  for: soon\n", "f:3: failures[0].for: soon is not a duration"),

@@ -28,6 +28,9 @@ class Asgi2:
 @decorate
 async def coroutine(context): print("coroutine")
 def opaque(*args): return wsgi(*args)
+async def opaque_asgi(*args): await asgi(*args)
+async def failing(pod): raise KeyError
+def failing_plain(pod): raise KeyError
 werkzeug = functools.wraps(lambda request: None)(decorate(wsgi))
 decorated, layers, decorated_asgi = decorate(wsgi), Middleware(decorate(wsgi)), decorate(asgi)
 def create_app(url=None, debug=False): return wsgi if url in (None, "sqlite:///a") else None
@@ -107,3 +110,21 @@ def test_a_wrong_guess_or_interface_fails_and_names_the_field(run, name, interfa
     code, _, errors = run(f"app_forms:{name}", interface)
     assert code
     assert "set interface in its rule" in f"{code}{errors}"
+
+
+@pytest.mark.parametrize(
+    ("name", "may_be_application"), [("failing", False), ("failing_plain", True), ("opaque_asgi", True)]
+)
+def test_an_error_names_the_interface_only_if_the_function_may_be_an_application(
+    run, name, may_be_application
+):
+    code, _, errors = run(f"app_forms:{name}", "auto")
+    assert code
+    assert ("set interface in its rule" in errors) == may_be_application
+
+
+@pytest.mark.usefixtures("run")
+def test_an_unknown_interface_in_the_environment_is_refused(monkeypatch):
+    monkeypatch.setenv("KUBE_PROGRAM_INTERFACE", "cgi")
+    with pytest.raises(SystemExit, match=r"KUBE_PROGRAM_INTERFACE is one of .*, not cgi"):
+        container.run_program("app_forms:wsgi", ())

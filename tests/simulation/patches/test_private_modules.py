@@ -155,3 +155,8 @@ def test_the_end_of_a_run_empties_the_caches_of_fastapi(monkeypatch):
     monkeypatch.setitem(sys.modules, module.__name__, module)
     simulate(lambda: asyncio.sleep(0))
     assert module.inspect_handler.cache_info().currsize == 0
+
+
+def test_a_rule_with_mounts_is_refused(tmp_path):
+    with pytest.raises(UnsupportedIOError, match="mounts or workingDir"):
+        simulate(start_pod, programs=[write_rule(tmp_path / "red", mounts={"/app": tmp_path})])

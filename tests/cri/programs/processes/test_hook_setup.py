@@ -45,3 +45,9 @@ def test_one_line_names_all_other_programs_and_the_platforms_remedy(monkeypatch,
     )
     assert "of c, d are not adapted" in line
     assert remedy in line
+
+
+@pytest.mark.parametrize(("start", "is_script"), [("#!/bin/sh", True), ("\x7fELF", False)])
+def test_only_a_script_is_searched_for_a_lookup_of_the_pods_name(tmp_path, start, is_script):
+    (tmp_path / "tool").write_text(f"{start}\ngetent hosts $HOSTNAME\n")
+    assert bool(hook_setup.describe_own_lookup([str(tmp_path / "tool")])) == is_script

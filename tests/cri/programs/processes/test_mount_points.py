@@ -61,3 +61,10 @@ async def test_the_mount_points_of_a_killed_host_are_removed(real_node, tmp_path
         os.kill(host.pid, signal.SIGKILL)
     await until(lambda: not path.exists(), pause=0.05)
     assert existed
+
+
+def test_a_directory_with_files_is_neither_locked_nor_registered_for_cleanup(tmp_path):
+    (tmp_path / "file").touch()
+    registered = []
+    with MountPoints(registered.append).hold(tmp_path, is_dir=True):
+        assert registered == []

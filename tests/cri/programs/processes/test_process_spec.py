@@ -172,3 +172,9 @@ def test_the_variable_of_a_service_port_that_is_named_after_its_number_moves_no_
     variables = {"WEB_SERVICE_PORT_HTTP_5000": "40000"}
     assert PortAndPathRewriter([5000], moved.append, {}).rewrite_environment(variables) == variables
     assert moved == []
+
+
+def test_a_rules_working_directory_may_be_a_directory_of_the_host(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # on Windows, this selects the drive
+    path = tmp_path.as_posix().removeprefix(tmp_path.drive)
+    assert build({**COMMAND, "working_dir": path}).directory == path
