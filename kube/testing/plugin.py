@@ -236,7 +236,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if result.when == "teardown" and RECORDERS and RECORDERS[-1].unused_faults:
         # Further attributes of a report reach the main process of pytest-xdist.
         vars(result)["kube_unused_faults"] = RECORDERS[-1].unused_faults
-    if result.when == "teardown" and RECORDERS and RECORDERS[-1].simulated_successes:
+    if RECORDERS and RECORDERS[-1].simulated_successes:
         vars(result)["kube_simulated_successes"] = sorted(RECORDERS[-1].simulated_successes)
     if result.failed and result.when != "teardown":
         for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
