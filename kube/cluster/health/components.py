@@ -158,11 +158,7 @@ def check_watches(watches: Mapping[int, OpenWatch], waits: WaitTracker, ledger: 
     entry = ledger.open_entry("components", "watches")
     entry.record("healthy", "no event is known to stay unread")
     # A browser freezes the tabs that are in the background.
-    judged = {
-        number: each
-        for number, each in watches.items()
-        if each.unread is not None and each.user_agent != "dashboard"
-    }
+    judged = {number: each for number, each in watches.items() if each.user_agent != "dashboard"}
     sockets = {number: SocketBacklog(*each.addresses) for number, each in judged.items() if each.addresses}
     sample_backlogs(sockets.values())
     for number, watch in judged.items():

@@ -112,9 +112,8 @@ class ObjectChecker:
         groups: list[list[fights.Update]] = []
         instance = self._api.loopback.instance
         for name, cache in [] if instance is None else list(instance.factory.list_caches()):
-            if name != _EVENTS and (
-                updates := cache.list_recent_updates(RECENT_SECONDS, _MAX_UPDATES_OF_A_KIND)
-            ):
+            if name != _EVENTS:
+                updates = cache.list_recent_updates(RECENT_SECONDS, _MAX_UPDATES_OF_A_KIND)
                 latest = cache.list_recent_updates(RECOVERY_SECONDS, _MAX_UPDATES_OF_A_KIND)
                 changing = {new.key for _, new in latest}
                 groups += fights.group_frequent_updates(each for each in updates if each[1].key in changing)
