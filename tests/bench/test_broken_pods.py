@@ -74,6 +74,11 @@ def test_a_pod_that_recovers_is_counted_in_every_output(run_pods):
     ] == 2
 
 
+def test_a_restart_between_two_ready_statuses_gets_a_note(run_pods):
+    result = run_pods({3: READY["status"] | {"containerStatuses": [{"restartCount": 1}]}}, WAIT, DELETE)
+    assert "restarts: 1, lost readiness: 0" in str(result.notes)
+
+
 @pytest.mark.parametrize("steps", [[WAIT], [WAIT, DELETE]])
 def test_pods_are_watched_from_their_readiness_to_their_end(run_pods, steps):
     rows = {row.name: row.median for row in run_pods({}, *steps).rows}
@@ -94,6 +99,11 @@ def test_node_failures_excuse_lost_readiness_but_no_crash(run_pods, status, is_v
 def test_deleting_another_workload_excuses_only_what_breaks_afterwards(run_pods, second, is_valid):
     other = {"name": "b", "manifest": obj("Secret")}
     assert (not run_pods({second: CRASHING}, WAIT, {"delete": "b"}, WAIT, others=[other]).invalid) is is_valid
+
+
+def test_a_step_that_writes_the_status_of_pods_excuses_their_lost_readiness(run_pods):
+    step = {"patch": "a", "subresource": "status", "with": {"status": {"message": "patched"}}}
+    assert run_pods({3: UNREADY}, step, WAIT).invalid == []
 
 
 def test_a_failed_pod_of_a_job_is_only_counted(run_pods):

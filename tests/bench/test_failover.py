@@ -8,10 +8,15 @@ import pytest
 from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.bench import BenchmarkError
 from kube.bench.reporting import page
+from kube.bench.rows import Measurement
+from kube.bench.running.durability import check_durability
 from kube.bench.running.failover import check_delivery
+from kube.bench.running.observer import Tracked
+from kube.bench.running.operations import Operation
 from kube.cli.bench import compare
 from kube.cli.bench import run as run_command
 from tests.bench.manifests import deployment, obj, plan_of, pod, save_steps, service
+from tests.bench.running.test_preparation import prepare
 from tests.bench.running.test_steps import SECRET
 from tests.bench.test_calibration import play_store
 from tests.bench.test_run import process, run  # noqa: F401  # a fixture
@@ -61,9 +66,8 @@ def test_a_write_that_the_store_has_forgotten_is_found(fake, action, status):
     assert list_doubts(run_with_faults(STOP, action=action)) == {"it: durability": "fails"}
 
 
-@pytest.mark.parametrize("action", ["create", "delete"])
-@pytest.mark.parametrize("copies", [0, 2])
-def test_an_event_that_one_watcher_misses_or_gets_twice_is_found(fake, action, copies):
+def disturb_first_event(fake, copies):
+    """Sends the last of two watchers this many copies of its first event."""
     send = fake._send
     disturbed = []
 
@@ -75,6 +79,12 @@ def test_an_event_that_one_watcher_misses_or_gets_twice_is_found(fake, action, c
             send(socket, line, data)
 
     fake._send = disturb
+
+
+@pytest.mark.parametrize("action", ["create", "delete"])
+@pytest.mark.parametrize("copies", [0, 2])
+def test_an_event_that_one_watcher_misses_or_gets_twice_is_found(fake, action, copies):
+    disturb_first_event(fake, copies)
     play_store(fake, has_quorum=True)
     assert list_doubts(run_with_faults(STOP, action=action, watchers=2)) == {"it: delivery": "fails"}
 
@@ -96,6 +106,13 @@ def test_a_failed_create_is_repeated_and_may_have_taken_effect(fake):
     result = run_with_faults(STOP)
     assert list_doubts(result) == {}
     assert {row.name: row.median for row in result.rows}["it: failed requests"] == 2
+
+
+def test_a_conflict_on_the_first_attempt_of_a_create_is_an_error(fake):
+    play_store(fake, has_quorum=True)
+    fake.call_later(0.9, lambda: fake.respond("POST .*/secrets$", 409, times=1, message="it exists"))
+    result = run(plan_of(SECRET, {"create": "a", "rate": "1/s", "faults": [STOP]}, count=2))
+    assert "with 409: it exists" in str(result.invalid)
 
 
 @pytest.mark.parametrize(
@@ -149,6 +166,23 @@ def test_the_stored_content_is_compared_with_the_acknowledged_one(fake, changes,
     assert result.guarantees["it: durability"].outcome == outcome
     assert text in result.guarantees["it: durability"].text
     assert result.guarantees["it: delivery"].outcome == "holds"
+
+
+def test_an_overwritten_value_does_not_excuse_a_missed_event(fake):
+    disturb_first_event(fake, 0)
+    play_store(fake, has_quorum=True)
+    change_stored_secret(fake, metadata=BY_KUBECTL, data={"a": "eA=="})
+    step = {"name": "it", "create": "a", "rate": "1/s", "faults": [STOP], "watchers": 2}
+    result = run(plan_of(obj("Secret", data={"a": "YQ=="}), step, count=2))
+    assert list_doubts(result) == {"it: durability": "not checked", "it: delivery": "fails"}
+
+
+def test_a_lost_deletion_is_found_without_the_response_to_an_earlier_write(fake):
+    (template,) = prepare(fake, plan_of(SECRET), has_namespace=True).templates["a"]
+    fake.put(obj("Secret", "web-0"))
+    tracked = Tracked(template, 0, operation=Operation("delete", 0, 0, Measurement(), print))
+    check, lost = check_durability(fake.endpoint, [tracked], [])
+    assert ("deletion was lost" in check.text, lost) == (True, set())
 
 
 def test_an_object_that_vanishes_is_named(fake):

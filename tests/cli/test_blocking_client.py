@@ -109,3 +109,18 @@ async def test_a_server_with_another_ca_is_refused(cluster, tmp_path):
     assert done.returncode == 1
     assert "certificate verify failed" in done.stderr
     assert "Traceback" not in done.stderr
+
+
+@pytest.mark.usefixtures("cluster")
+async def test_the_certificate_must_match_the_tls_server_name(tmp_path):
+    await change_kubeconfig(tmp_path, "cluster", lambda entry: entry.update({"tls-server-name": "a.invalid"}))
+    done = await run_kube(tmp_path, "requests")
+    assert done.returncode == 1
+    assert "a.invalid" in done.stderr
+
+
+@pytest.mark.usefixtures("cluster")
+async def test_a_token_that_is_not_ascii_causes_no_encoding_error(tmp_path):
+    await change_kubeconfig(tmp_path, "user", lambda entry: entry.update(token="cut\N{HORIZONTAL ELLIPSIS}"))
+    done = await run_kube(tmp_path, "requests")
+    assert done.returncode == 0, done.stderr

@@ -190,6 +190,47 @@ async def test_no_deletion_is_advised_for_what_the_manifests_still_need_or_never
 
 
 @on_virtual_time
+async def test_no_deletion_is_advised_for_what_may_be_an_unreadable_object_of_the_manifests(caplog):
+    role = (
+        "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: a, namespace: shop}}"
+    )
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, role, role.replace(", namespace: shop", ""))
+        with cluster.faults.fail(status=403, verb="get", resource="clusterroles", times=1) as rule:
+            await start(cluster, role.replace(", namespace: shop", ""))
+    assert (rule.hits, caplog.messages) == (1, [])
+
+
+@on_virtual_time
+async def test_a_removed_object_with_the_name_of_a_crd_is_named(caplog):
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, Site, site("a"), build_setting("sites.example.com", "1"))
+        await start(cluster, Site, site("a"))
+    assert re.findall(r'client.delete\("(.*?)"', caplog.text) == ["configmap/sites.example.com"]
+
+
+@on_virtual_time
+async def test_a_manifest_without_a_name_is_not_looked_up_while_a_webhook_delays_it(caplog):
+    async with create_cluster(nodes=0, manifests=ABSENT_WEBHOOK) as cluster:
+        await start(cluster, INVALID, "{apiVersion: v1, kind: ConfigMap, metadata: {generateName: a}}")
+    assert "not applied yet" in caplog.text
+
+
+@on_virtual_time
+async def test_a_forbidden_read_of_a_dependency_fails_the_start_with_its_own_error():
+    namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: shop}}"
+    secret = "{apiVersion: v1, kind: Secret, metadata: {name: a, namespace: absent}}"
+    async with create_cluster(nodes=0) as cluster:
+        await start(cluster, namespace)
+        with (
+            cluster.faults.fail(status=403, verb="get", resource="namespaces"),
+            pytest.raises(ApiError) as caught,
+        ):
+            await start(cluster, namespace, secret)
+    assert caught.value.code == 403
+
+
+@on_virtual_time
 async def test_a_record_without_uids_is_still_read(caplog):
     async with create_cluster(nodes=0) as cluster:
         await cluster.client.apply([build_setting(name, "1") for name in "ab"])

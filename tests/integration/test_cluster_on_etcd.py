@@ -12,6 +12,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.stored_ca import KEY
 from kube.base.clock import SystemClock
+from kube.cluster.member_routes import build_member_routes
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.errors import UnreachableError
 from kube.etcd.client.store import Etcd3Store
@@ -154,3 +155,20 @@ async def test_an_etcd_that_stops_is_reported_and_work_continues_when_it_returns
         await cluster.client.create(config_map("found"))
         await cluster.client.create(deployment("more", 2), namespace="default")
         await running_pods(cluster, 4)
+
+
+@pytest.mark.long
+@one_loop
+async def test_the_health_lists_no_other_members_if_the_url_names_all(server: Server) -> None:
+    async with Cluster(store=f"etcd://{server.endpoint}/health", nodes=0) as cluster:
+        names = [each.name for each in (await cluster.health()).checks if "store member" in each.name]
+    assert len(names) == 1, names
+    assert server.endpoint in names[0]
+
+
+@pytest.mark.long
+@one_loop
+async def test_the_test_bench_refuses_to_stop_a_member_of_an_etcd(server: Server) -> None:
+    async with Cluster(store=f"etcd://{server.endpoint}/members", nodes=0) as cluster:
+        with pytest.raises(ApiError, match="the store runs elsewhere"):
+            await build_member_routes(cluster.store)["POST", "stop-member"]({"member": "1"}, b"")

@@ -321,3 +321,35 @@ async def test_advance_skips_renewals_and_real_time_does_not():
         for lease in await cluster.client.list("leases", namespace=LEASES):
             assert now - to_seconds(lease.spec.renew_time) < 11
         assert not await cluster.client.list("events", field_selector="reason=NodeNotReady")
+
+
+async def watch_briefly(cluster):
+    async with cluster.client.watch("leases", namespace=LEASES):
+        await asyncio.sleep(1)
+
+
+async def read_key(cluster):
+    await cluster.store.range(LEASE_KEY)
+
+
+@pytest.mark.parametrize("look", [watch_briefly, read_key])
+def test_renewals_are_skipped_again_after_an_observer_has_left(look):
+    async def main():
+        async with Cluster(nodes=2, seed=1, clock=LoopClock(1.7e9)) as cluster:
+            await look(cluster)
+            return await count_renewals(cluster, asyncio.sleep(600))
+
+    assert run(main()) < 60
+
+
+def test_the_last_skipped_renewal_is_never_in_the_future():
+    async def main():
+        clock = LoopClock(1.7e9)
+        async with Cluster(nodes=1, seed=1, clock=clock) as cluster:
+            for _ in range(120):
+                await asyncio.sleep(1)
+                last = cluster._renewals.get_last_skipped_time("node-0")
+                assert last <= clock.monotonic()
+            assert last > clock.monotonic() - 11
+
+    run(main())

@@ -11,6 +11,7 @@ from kube.bench.inputs.plan import Plan
 from kube.bench.reporting import page
 from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, as_csv
 from kube.cli.bench import command, compare, turns
+from kube.cli.bench.sweep import join_results
 from tests.cli.bench.test_command import QUIET, in_a_folder_of_its_own, options, saved  # noqa: F401  # a fixture
 from tests.cli.bench.test_history import RESULTS, exit_status
 
@@ -68,6 +69,7 @@ def test_an_invalid_value_is_not_repeated_and_the_others_keep_their_figures(valu
         ("members=1,3 --members=5", "leave that out"),
         ("members=1,3 --up=--replicas=5", "if --up has --replicas"),
         ("members=1,3 --up= --up=", "two clusters"),
+        ("members=1,3 --fail-if-worse", "can't be used with"),
     ],
 )
 def test_a_wrong_value_is_refused_before_the_first_run(values, sweep, message, capsys):
@@ -75,6 +77,12 @@ def test_a_wrong_value_is_refused_before_the_first_run(values, sweep, message, c
         command.main(["run", "pod-density", "--sweep", *sweep.split()])
     assert message in capsys.readouterr().err or caught.match(message)
     assert values == []
+
+
+def test_a_check_that_all_values_share_is_listed_once():
+    sweep, check = Sweep("members", ["1", "3"]), Check("holds", "each write was kept")
+    results = {label: Result(benchmark="b", rows=[], checks=[check]) for label in sweep.labels}
+    assert join_results(sweep, results).checks == [check]
 
 
 @pytest.mark.parametrize(("name", "watchers"), [("churn", [0, 7, 0]), ("pod-density", [7, 7])])

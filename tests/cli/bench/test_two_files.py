@@ -51,6 +51,24 @@ def test_a_small_change_on_a_busy_machine_has_no_verdict():
     assert alternate(random.Random(1), 1.2, busy=0.6)[1] == []
 
 
+def build_turns(pairs, busy):
+    def measure(file, time):
+        rows = [Row("a", "ms", [time])]
+        return Result(benchmark="b", rows=rows, settings={"file": file}, machine={"busy": busy})
+
+    return [(measure("a", before), measure("b", after)) for before, after in pairs]
+
+
+def test_equal_times_on_a_busy_machine_have_no_verdict():
+    (change,) = compare.compare_rows(*turns.merge_turns(build_turns([(10.0, 10.0)] * 5, busy=0.6)))
+    assert change.verdict == "machine busy"
+
+
+def test_scattered_times_need_another_turn():
+    pairs = [(10.0, 30.0), (30.0, 10.0), (10.0, 25.0), (20.0, 10.0), (10.0, 20.0)]
+    assert turns.needs_another_turn(build_turns(pairs, busy=0.0))
+
+
 @pytest.mark.long
 def test_the_command_calls_a_longer_start_delay_worse(capfd):
     files = save_with_delay("old.yaml", "500ms"), save_with_delay("new.yaml", "4s")

@@ -11,6 +11,7 @@ from kube.actors import Actor, Restart
 from tests.cluster.harness import on_virtual_time
 from tests.cluster.health.test_cluster_health import build_object, crash, create_cluster, hang
 from tests.e2e.harness import REPOSITORY
+from tests.sdk.sites import OPEN_CRD, stored
 from tests.work import record_calls
 
 pytestmark = pytest.mark.long
@@ -230,6 +231,75 @@ async def test_a_workload_stays_red_while_the_replacement_of_an_unready_pod_is_u
 
 
 @on_virtual_time
+async def test_a_new_template_gets_time_to_start_after_a_pod_has_lost_its_readiness():
+    async def serve_briefly(pod):
+        async with await asyncio.start_server(lambda _, writer: writer.close(), pod.host, pod.port(8080)):
+            await asyncio.sleep(5.5)
+        await hang()
+
+    probe = TCP_PROBE | {"periodSeconds": 1}
+    fields = {"container": {"readinessProbe": probe}, "strategy": {"type": "Recreate"}}
+    async with create_cluster(programs={"web": serve_briefly, "hang": hang}) as cluster:
+        await cluster.client.apply(build_workload(**fields))
+        assert (await sample(cluster, 15))[-1]
+        await cluster.client.apply(build_workload(image="hang", **fields))
+        await sample(cluster, 5)
+        await assert_no_alarm(cluster, 5)
+        await asyncio.sleep(0.5)  # probes are in flight at every whole second
+
+
+MOUNT = {"volumeMounts": [{"name": "a", "mountPath": "/a"}]}
+
+
+@on_virtual_time
+async def test_a_failed_mount_turns_red_only_after_the_time_for_a_start():
+    volume = {"name": "a", "projected": {"sources": [{"configMap": {"name": "settings"}}]}}
+    async with create_cluster(programs={"web": hang}) as cluster:
+        await cluster.client.apply(build_workload(pod={"volumes": [volume]}, container=MOUNT))
+        await assert_no_alarm(cluster, 10)
+        (alarm,) = (await sample(cluster, 10))[-1]
+        assert "settings" in alarm
+
+
+@on_virtual_time
+async def test_a_failed_node_does_not_hide_the_missing_secret_of_a_pending_pod():
+    web = build_workload(pod=SECRET_VOLUME, container=MOUNT)
+    async with create_cluster(programs={"web": hang}, manifests=web, nodes=1) as cluster:
+        await asyncio.sleep(5)
+        await cluster.kill_node("node-0")
+        assert "tls" in (await find_check(cluster, "Deployment web")).detail
+
+
+@pytest.mark.parametrize(
+    ("status", "cause"),
+    [
+        ({"observedGeneration": 2}, ""),
+        ({"observedGeneration": 1}, "has not observed its last change"),
+        ({"conditions": ["Ready", None, {"type": "Failed", "status": "True"}]}, "Failed"),
+    ],
+    ids=["current", "outdated", "malformed conditions"],
+)
+@on_virtual_time
+async def test_a_custom_resource_is_judged_by_its_status(status, cause):
+    async with create_cluster(nodes=0, manifests=[OPEN_CRD, stored(replicas=1)]) as cluster:
+        site = await cluster.client.patch("site/shop", {"spec": {"replicas": 2}})
+        await cluster.client.patch(site, {"status": status}, subresource="status")
+        alarms = (await sample(cluster, 35))[-1]
+        assert len(alarms) == bool(cause)
+        assert cause in str(alarms)
+
+
+@on_virtual_time
+async def test_the_check_of_a_service_creates_no_network_for_simulated_pods():
+    service = build_object("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]})
+    async with create_cluster(manifests=[build_workload(), service]) as cluster:
+        await cluster.client.wait_for("deployment/web")
+        with record_calls() as calls:
+            assert (await find_check(cluster, "Service web")).status == "healthy"
+    assert "_create_network" not in calls
+
+
+@on_virtual_time
 async def test_a_rollout_is_called_unfinished_while_pods_of_an_old_template_remain():
     async with create_cluster(programs=create_programs(), manifests=build_workload(image="hang")) as cluster:
         await cluster.client.wait_for("deployment/web")
@@ -318,6 +388,9 @@ async def test_only_repeated_tracebacks_of_a_pod_without_a_probe_are_red(probe, 
         check = await find_check(cluster, "Deployment web")
         assert check.status != "unhealthy"
         assert "KeyError: 2" in check.detail
+        if probe is None:  # ten minutes of real probes would take seconds
+            await cluster.advance(600)
+            assert "KeyError" not in (await find_check(cluster, "Deployment web")).detail
 
 
 @on_virtual_time
