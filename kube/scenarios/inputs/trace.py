@@ -92,7 +92,7 @@ def parse_cpu_usage_series(data: bytes, source: str) -> WorkloadTrace:
 def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
     tasks, dates = list[TracePodBatch](), 0
     rows = list(table)
-    _rewrite_slashed_dates(rows)
+    _rewrite_slashed_dates(table.source, rows)
     unit = _guess_time_unit(table, rows)
     for line, cells in rows:
         row = _TraceCsvRowParser(table, line, cells, unit)
@@ -120,7 +120,7 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
     return WorkloadTrace(tuple(tasks), tuple(table.warnings))
 
 
-def _rewrite_slashed_dates(rows: list[tuple[int, dict[str, CsvCell]]]) -> None:
+def _rewrite_slashed_dates(source: str, rows: list[tuple[int, dict[str, CsvCell]]]) -> None:
     """Writes dates with slashes as dotted ones, unless the order of the day and the month is ambiguous."""
     dates = [
         (cells, name, date)
@@ -128,9 +128,12 @@ def _rewrite_slashed_dates(rows: list[tuple[int, dict[str, CsvCell]]]) -> None:
         for name in ("time", "end")
         if name in cells and (date := _SLASHED_DATE_PATTERN.fullmatch(cells[name].text))
     ]
-    days = {group for *_, date in dates for group in (1, 2) if int(date[group]) > 12}
-    if len(days) == 1 or all(int(date[1]) == int(date[2]) for *_, date in dates):
-        template = r"\1.\2.\3\4" if days == {1} else r"\2.\1.\3\4"
+    days = {group: date[0] for *_, date in dates for group in (1, 2) if int(date[group]) > 12}
+    if len(set(days.values())) > 1:
+        problem = f"{days[1]} has the day first, but {days[2]} the month: use one order for all dates"
+        raise ConfigFileError(source, 0, "", problem)
+    if days or all(int(date[1]) == int(date[2]) for *_, date in dates):
+        template = r"\1.\2.\3\4" if 1 in days else r"\2.\1.\3\4"
         for cells, name, date in dates:
             cells[name] = replace(cells[name], text=date.expand(template))
 

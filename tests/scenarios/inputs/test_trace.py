@@ -109,7 +109,7 @@ def test_traces_are_read_from_tables_of_all_formats(text: str, tasks: tuple[Trac
         ),
         (
             "time\n13/01/2026\n01/14/2026\n",
-            ":2: time: the day and the month of 13/01/2026 can't be told apart",
+            ": 13/01/2026 has the day first, but 01/14/2026 the month: use one order",
         ),
         ("time,cpu\n0,1\nTotal,1\n5,1\n", ":3: time: 'Total' is not a time such as 90"),
         ("time,memory\n1,256m\n", ":2: memory: 256m are thousandths of a byte: write 256Mi or 256M"),
