@@ -17,11 +17,12 @@ async def test_the_wait_for_containerds_recovery_times_out_and_names_its_log(tmp
     from kube.cri.network.node_network import NodeNetwork
 
     monkeypatch.setattr("kube.cri.containerd.node._RECOVERY_SECONDS", 0.1)
+    monkeypatch.chdir(tmp_path)  # an absolute path may be too long for a socket
     network = NodeNetwork(tmp_path / "network")
     node = ContainerdNode(
         NodeRuntimeOptions(name="a", root=tmp_path, clock=SystemClock(), images=tmp_path, network=network)
     )
     async with aclosing(node._client) as client:
-        client.open(f"unix://{tmp_path}/absent")
+        client.open("unix:absent")
         with pytest.raises(RuntimeServiceError, match=r"containerd failed to start: .*Unavailable.*: see "):
             await node._start_runtime_after_recovery(node._engine)
