@@ -26,6 +26,18 @@ def free_port() -> int:
 
 
 @contextmanager
+def reserve_port() -> Iterator[int]:
+    """Yields a free port for a server that sets SO_REUSEADDR. Only Linux can keep it from others while that starts."""
+    if sys.platform == "linux":
+        with socket.socket() as reservation:
+            reservation.bind(("127.0.0.1", 0))
+            reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            yield reservation.getsockname()[1]
+    else:
+        yield free_port()
+
+
+@contextmanager
 def directory(below: str | None = None) -> Iterator[Path]:
     """Yields a temporary directory. Raises BenchmarkError."""
     try:

@@ -19,7 +19,7 @@ from kube.base.clock import SystemClock
 from kube.bench.errors import BenchmarkError
 from kube.bench.http.connection import Endpoint
 from kube.bench.http.target import NAMESPACES
-from kube.bench.processes import HAS_PROC, KUBE, directory, free_port, process
+from kube.bench.processes import HAS_PROC, KUBE, directory, process, reserve_port
 
 START_SECONDS = 300.0
 TMPFS = "/dev/shm"  # noqa: S108  # only the parent of a private directory
@@ -50,7 +50,7 @@ class Programs:
         self.folder = stack.enter_context(directory(TMPFS if Path(TMPFS).is_dir() else None))
         self.started: list[subprocess.Popen[bytes]] = []
         self._names: list[str | Path] = []
-        self.port = free_port()
+        self.port = stack.enter_context(reserve_port())
         admin, user = secrets.token_hex(16), secrets.token_hex(16)
         self.tokens = self.folder / "tokens.csv"
         self.tokens.write_text(f"{admin},admin,1,system:masters\n{user},bench,2\n")

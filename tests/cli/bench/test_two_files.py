@@ -74,7 +74,8 @@ def test_the_command_calls_a_longer_start_delay_worse(capfd):
     files = save_with_delay("old.yaml", "500ms"), save_with_delay("new.yaml", "4s")
     assert exit_status("run", files[0], "--count", "2", files[1], "--fail-if-worse") == 1
     printed = capfd.readouterr()
-    assert "create: copy ready p50" in printed.err.partition("Worse in run/new: ")[2].partition("\n")[0]
+    worse = printed.err.partition("Worse in run/new: ")[2].partition("\n")[0]
+    assert "create: copy ready p50" in worse, printed.err
     assert "File before: old.yaml" in printed.out
     assert exit_status("compare", "--fail-if-worse") == 1
 
