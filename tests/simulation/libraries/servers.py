@@ -17,11 +17,6 @@ def find_program(name, package=None):
     return shutil.which(name, path=path) or missing(name, f"apt install {package or name}")
 
 
-def find_free_port():
-    with socket.create_server(("127.0.0.1", 0)) as sock:
-        return sock.getsockname()[1]
-
-
 def wait_until(condition):
     deadline = time.monotonic() + 2 * READY
     while not condition():

@@ -11,9 +11,10 @@ import pytest
 
 from kube import ImageRule
 from kube.simulation.loop import UnsupportedIOError
-from tests.simulation.libraries.servers import find_free_port, run_server
+from tests.simulation.libraries.servers import run_server
 from tests.simulation.network.pods import add_pod, add_service
 from tests.simulation.patches.runs import simulate
+from tests.store.servers import free_port
 
 # The libraries' own deprecations would be exceptions here, but not in the real processes.
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
@@ -42,7 +43,7 @@ def run_as_processes(home, servers):
     async def try_all():
         return await asyncio.gather(*[ask(addresses, f"/try/{name}") for name in NAMES])
 
-    ports, addresses = [find_free_port(), find_free_port()], []
+    ports, addresses = [free_port(), free_port()], []
     with ExitStack() as stack:
         for port in ports:
             command = [
