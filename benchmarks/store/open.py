@@ -77,7 +77,7 @@ def run(report: Report, options: Namespace) -> None:
             ]
             log = root / f"log-{number}"
             with timed(opening), process(command, log) as started:
-                serving("kube store serve", [port], [started], log)
+                serving("kube store serve", [port], {log: started})
                 found = asyncio.run(count(port))
             if found != options.keys:
                 raise ValueError(f"{found} keys instead of {options.keys}")

@@ -62,7 +62,7 @@ def cluster(
         root = stack.enter_context(directory(below))
         ports = [(free_port(), free_port()) for _ in range(members)]
         initial = ",".join(f"m{number}=http://127.0.0.1:{peer}" for number, (_, peer) in enumerate(ports))
-        started = []
+        started = {}
         for number, (client, peer) in enumerate(ports):
             own = ["--name", f"m{number}", "--initial-cluster", initial]
             if below is not None:
@@ -73,8 +73,8 @@ def cluster(
                 own += [flag, f"http://127.0.0.1:{peer}"]
             own += ["--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
             log = root / f"m{number}.log"
-            started.append(stack.enter_context(process([*command, *own, *flags], log)))
-        yield serving(name, [client for client, _ in ports], started, root / "m0.log")
+            started[log] = stack.enter_context(process([*command, *own, *flags], log))
+        yield serving(name, [client for client, _ in ports], started)
 
 
 def etcd(
@@ -105,19 +105,24 @@ def kube_store(name: str, *, replicas: int, below: str | None, fsync: bool = Tru
         if below is not None:
             command += ["--data-dir", str(root / "data")]
         started = stack.enter_context(process(command, root / "log"))
-        yield serving(name, [port], [started], root / "log")
+        yield serving(name, [port], {root / "log": started})
 
 
-def serving(name: str, ports: list[int], started: list[subprocess.Popen[bytes]], log: Path) -> Server:
-    """Wait until a leader responds, and return it as the target of the load. Raises BenchmarkError."""
+def serving(name: str, ports: list[int], started: dict[Path, subprocess.Popen[bytes]]) -> Server:
+    """Waits until a leader responds, and returns it as the target of the load. Raises BenchmarkError.
+
+    ``started`` maps each member's log to its process.
+    """
     end = time.monotonic() + TIMEOUT
     while time.monotonic() < end:
-        if any(each.poll() is not None for each in started):
-            raise BenchmarkError(f"{name} did not start: {log.read_text()}")
+        for log, member in started.items():
+            if member.poll() is not None:
+                raise BenchmarkError(f"{name} exited with status {member.returncode}: {log.read_text()}")
         if leader := asyncio.run(find_leader(ports)):
-            return Server(name, leader, tuple(each.pid for each in started), ports=tuple(ports))
+            return Server(name, leader, tuple(each.pid for each in started.values()), ports=tuple(ports))
         time.sleep(0.05)
-    raise BenchmarkError(f"{name} has no leader after {TIMEOUT:.0f} s: {log.read_text()}")
+    logs = "".join(log.read_text() for log in started)
+    raise BenchmarkError(f"{name} has no leader after {TIMEOUT:.0f} s: {logs}")
 
 
 async def find_leader(ports: Iterable[int]) -> int | None:
