@@ -2,7 +2,6 @@
 
 import asyncio
 import random
-import socket
 from contextlib import AsyncExitStack
 
 import pytest
@@ -16,6 +15,7 @@ from kube.base.backoff import Backoff
 from kube.client import watch, watch_retrier
 from kube.testing import KubeServer
 from tests.repetitions import sample
+from tests.store.servers import free_port
 
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 LISTENING = {**BARE, "listen": ("127.0.0.1", 0)}
@@ -171,8 +171,7 @@ async def test_a_watch_reports_a_server_that_it_never_reached():
 
 
 async def test_a_watch_reports_another_cluster_at_the_same_address():
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        settings = {**BARE, "listen": free.getsockname()}
+    settings = {**BARE, "listen": ("127.0.0.1", free_port())}
     async with AsyncExitStack() as stack:
         async with Cluster(**settings) as first:
             client = await stack.enter_async_context(Client.from_kubeconfig(first.kubeconfig()))
@@ -249,8 +248,7 @@ async def test_a_reader_with_random_pauses_gets_each_event_once_and_in_order_or_
     monkeypatch.setattr(history, "PAGE_BYTES", 50_000)
     monkeypatch.setattr(watch_endpoint, "MAX_BACKLOG_BYTES", 50_000)
     is_remote, compacts = seed % 2 == 0, seed % 3 == 0
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        settings = {**BARE, "listen": free.getsockname(), "data_dir": tmp_path, "test_bench": True}
+    settings = {**BARE, "listen": ("127.0.0.1", free_port()), "data_dir": tmp_path, "test_bench": True}
     world, seen, written = World(random.Random(seed), settings), [], asyncio.Event()
 
     async def read(events):

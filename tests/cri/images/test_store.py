@@ -12,6 +12,7 @@ from kube.cri.images.store import ImageStore
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from tests.cri.images.building import Built, digest, entry, folder, layer, push, push_index
 from tests.platforms import needs
+from tests.store.servers import free_port
 
 BASE = layer(folder("bin"), entry("bin/app", os.urandom(300_000), mode=0o755))
 SETTINGS = layer(folder("etc"), entry("etc/app.conf", b"one"))
@@ -97,7 +98,7 @@ async def test_the_image_for_this_machine_is_chosen(front, store, monkeypatch):
     assert (await store.pull(f"{front.address}/app:1")).id == images["arm64"].id
 
 
-async def test_errors_are_those_of_containerd(front, store, unused_tcp_port):
+async def test_errors_are_those_of_containerd(front, store):
     image = Built(BASE)
     await push(front.registry, "app", image)
     name = f"{front.address}/app:missing"
@@ -109,7 +110,7 @@ async def test_errors_are_those_of_containerd(front, store, unused_tcp_port):
         return str(caught.value)
 
     assert await failure(name) == f'{start}failed to resolve reference "{name}": {name}: not found'
-    closed = f"127.0.0.1:{unused_tcp_port}"
+    closed = f"127.0.0.1:{free_port()}"
     assert (await failure(f"{closed}/app")).endswith(
         f'failed to do request: Head "http://{closed}/v2/app/manifests/latest": '
         f"dial tcp {closed}: connect: connection refused"

@@ -10,6 +10,7 @@ from aiohttp import web
 
 from kube.sdk.programs.serving import serve
 from tests.integration.interruptions.sweep import at_each_real_iteration
+from tests.store.servers import free_port
 from tests.store.waiting import until
 
 
@@ -30,8 +31,7 @@ async def test_a_server_that_stops_while_a_probe_connects_leaves_no_socket(inter
             client.settimeout(0.05)  # Windows takes seconds to refuse a connection
             return client.connect_ex(address) == 0
 
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = free.getsockname()
+    address = ("127.0.0.1", free_port())
     server = asyncio.create_task(serve(create_app(), address, logging.getLogger("pod"), lambda: is_killed))
     await until(is_listening, pause=0.01)
     await pass_iterations()
