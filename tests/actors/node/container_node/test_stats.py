@@ -96,8 +96,14 @@ async def test_a_real_node_serves_its_stats_summary(cluster: Cluster, image: str
     ):
         assert line in metrics[1].decode()
     assert b'kubelet_volume_stats_used_bytes{namespace="default",persistentvolumeclaim="data"}' in metrics[1]
-    groups = await server.get_endpoint_content("/metrics/cadvisor", {})
-    assert groups is not None
+    async with asyncio.timeout(60):
+        while True:
+            groups = await server.get_endpoint_content("/metrics/cadvisor", {})
+            assert groups is not None
+            # The pod can be ready before the kernel has counted its first CFS period of 100 ms.
+            if b'container_cpu_cfs_periods_total{container="main"' in groups[1]:
+                break
+            await asyncio.sleep(0.05)
     for name in ("cpu_cfs_throttled_periods_total", "memory_cache"):
         assert f'container_{name}{{container="main"'.encode() in groups[1]
     assert b"container_network_receive_packets_total" in groups[1]
