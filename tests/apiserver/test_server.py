@@ -554,3 +554,30 @@ async def test_a_start_that_is_cancelled_leaves_no_socket(turns):
     await server.stop()
     with socket.socket() as probe:
         assert probe.connect_ex(("127.0.0.1", port)) != 0, "somebody still listens"
+
+
+@pytest.mark.parametrize("closes", [1, 2])
+async def test_stopping_ends_a_tls_connection_that_an_upgrade_has_closed(
+    serve, authority, monkeypatch, closes
+):
+    """The client does not confirm the end of the TLS session, so the connection is still open at the stop."""
+    closed = asyncio.Event()
+
+    async def upgrading(connection, request, answer):
+        for _ in range(closes):
+            connection.transport.close()
+        closed.set()
+
+    def connect():
+        connected = socket.create_connection(("127.0.0.1", server.port), timeout=30)
+        return client_context(authority).wrap_socket(connected, server_hostname="127.0.0.1")
+
+    monkeypatch.setattr("kube.apiserver.http.websocket.stream_over_websocket", upgrading)
+    tls = create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
+    server = await serve(lambda request: asyncio.sleep(0, HttpStream(Ticker(), websocket=True)), tls=tls)
+    with await asyncio.to_thread(connect) as client:
+        client.sendall(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+        await closed.wait()
+        await server.stop()
+        assert not [task for task in asyncio.all_tasks() if task is not asyncio.current_task()]
+        assert client.recv(1) == b""

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Protocol, cast
 
 from kube.base.process.forks import close_in_forks
+from kube.base.wire.transports import close_transport
 from kube.etcd.peer.frames import (
     MAX_FRAME_BYTES,
     MAX_HANDSHAKE_FRAME_BYTES,
@@ -135,9 +136,9 @@ class Connection(asyncio.Protocol):
 
     def close(self, why: str) -> None:
         """Close the connection after everything has been sent."""
-        if self.is_open and self._transport is not None:
+        if self.is_open:
             self._why = why
-            self._transport.close()
+            close_transport(self._transport)
 
     def abort(self, why: str) -> None:
         """Close the connection immediately."""

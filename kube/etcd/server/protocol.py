@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from kube.base.wire.pages import SingleRequestHTTPProtocol
+from kube.base.wire.transports import close_transport
 from kube.etcd.http2.connection import Connection
 from kube.etcd.http2.frames import PREFACE
 from kube.etcd.http2.limits import Http2Limits
@@ -117,8 +118,8 @@ class ServerProtocol(asyncio.Protocol):
         if self._http2 is not None:
             self._http2.shut_down()
             self._flush()
-        elif self._transport is not None:
-            self._transport.close()
+        else:
+            close_transport(self._transport)
 
     def abort(self) -> None:
         if self._transport is not None:
@@ -168,4 +169,4 @@ class ServerProtocol(asyncio.Protocol):
             transport.write(output[0] if len(output) == 1 else b"".join(output))
             connection.wake_next_waiter()
         if connection.closed:
-            transport.close()
+            close_transport(transport)
