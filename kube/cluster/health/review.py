@@ -323,6 +323,9 @@ class Review:
         deadline = rules.compute_start_deadline(pod, top)
         if pod.spec.node_name:
             return Trouble("it is not ready", seconds, deadline)
+        if rules.is_newly_ungated(pod):
+            # No timestamp says when the last gate was removed.
+            seconds = self._waits.measure(("ungated", pod.metadata.uid), done=0, waiting=1)
         return Trouble("it is not scheduled", seconds, self._compute_scheduling_limit(pod, deadline))
 
     def _compute_scheduling_limit(self, pod: Pod, deadline: float) -> float:

@@ -116,6 +116,12 @@ def has_lost_readiness(pod: Pod, now: float) -> bool:
     return all(measure_age(each, now) > seconds + 1 for each in (*starts, initialized.last_transition_time))
 
 
+def is_newly_ungated(pod: Pod) -> bool:
+    """Returns whether a pod's scheduling gates are gone, but no scheduler has tried to place it yet."""
+    scheduled = find_condition(pod.status.conditions, "PodScheduled")
+    return not pod.spec.scheduling_gates and scheduled is not None and scheduled.reason == "SchedulingGated"
+
+
 def compute_start_deadline(pod: Pod, workload: Any) -> float:
     if workload.kind == "Deployment":
         return float(workload.spec.progress_deadline_seconds or DEADLINE_SECONDS)

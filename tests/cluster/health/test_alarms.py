@@ -130,6 +130,18 @@ async def test_jobs_that_queue_for_room_are_not_red_unless_they_can_never_fit():
         assert "Job huge" in alarm
 
 
+@on_virtual_time
+async def test_the_wait_for_a_scheduler_starts_when_the_last_gate_is_removed():
+    job = build_job(pod={"schedulingGates": [{"name": "example.com/queue"}], "schedulerName": "absent"})
+    async with create_cluster(programs=create_programs(), manifests=job) as cluster:
+        await assert_no_alarm(cluster, 30)
+        (pod,) = await cluster.client.list("pods")
+        await cluster.client.patch(pod, {"spec": {"schedulingGates": None}})
+        await assert_no_alarm(cluster, 14)
+        (alarm,) = (await sample(cluster, 3))[-1]
+        assert "Job import" in alarm
+
+
 SECRET_VOLUME = {"volumes": [{"name": "a", "secret": {"secretName": "tls"}}]}
 BREAKS = {
     "crash loop": (build_workload(image="crash", replicas=2), 5, "KeyError: 'plan'"),
