@@ -43,9 +43,8 @@ def on_page_markdown(markdown: str, **_: Any) -> str:
             blocks.append(f"::: {path}\n    options: {{members: {names}, inherited_members: {names}}}\n")
         return "\n".join(blocks)
 
-    markdown = re.sub(
-        r"(?m)^Without the built site, .*\n", "", markdown
-    )  # only for readers of the repository
+    # This hint is only for readers of the repository.
+    markdown = re.sub(r"(?m)^If you are reading this page as Markdown, .*\n", "", markdown)
     return re.sub(r"^::: (\S+)$", expand, markdown, flags=re.MULTILINE)
 
 

@@ -12,10 +12,11 @@ import click
 def program(target: str, args: tuple[str, ...]) -> None:
     """Run an application or a pod's coroutine function as a container's command.
 
-    An ASGI, WSGI or aiohttp application is served on the port of --port in ARGS, or else on $PORT or 8000. --threads or
-    $WSGI_THREADS sets the threads of a WSGI application. A coroutine function gets a PodProgram with ARGS. SIGTERM stops
-    either gracefully, and the exit status is then 143. MODULE may also be a Python file, and NAME() calls a factory or a
-    main function.
+    An ASGI, WSGI or aiohttp application listens on the port that --port in ARGS gives, or else on $PORT or 8000.
+    --threads or $WSGI_THREADS sets the number of threads of a WSGI application. A coroutine function is called with a
+    PodProgram that holds ARGS. On SIGTERM, the program stops gracefully and exits with 143.
+
+    MODULE may also be a Python file. To call a factory or a main function, add parentheses: 'main:create_app()'.
     """
     # A container's first process ignores a signal that has no handler, and the imports take a while.
     signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
