@@ -109,7 +109,10 @@ if [ "$(id -u)" = 0 ]; then
     # kubectl exec joins the namespaces of the first process, so that one must not change them.
     supervise TERM $as_user sh "$0" "$@"
 fi
-for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done
+# Debian keeps the server's programs out of PATH.
+if ! command -v postgres >/dev/null; then
+    for bin in /usr/lib/postgresql/*/bin; do PATH=$bin:$PATH; done
+fi
 # A subdirectory belongs to this user, and can be renamed once it is complete. Neither holds for a mount point.
 [ -e "$PGDATA/PG_VERSION" ] || PGDATA=$PGDATA/pgdata
 if [ ! -d "$PGDATA" ]; then

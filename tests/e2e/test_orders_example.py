@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import sys
+import tempfile
 from contextlib import asynccontextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -134,6 +135,28 @@ async def test_the_rules_take_what_the_images_take(request, runtime):
             1
         ] == "yes"
     assert not list(EXAMPLE.glob("appendonly*"))
+
+
+@pytest.fixture
+def _other_postgres(monkeypatch):
+    """Puts programs that exit with 42 first in PATH. Under root, they run as a user who can't enter tmp_path."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        Path(folder).chmod(0o755)
+        for name in ("initdb", "postgres"):
+            program = Path(folder, name)
+            program.write_text("#!/bin/sh\nexit 42\n")
+            program.chmod(0o755)
+        monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
+        yield
+
+
+@pytest.mark.usefixtures("_other_postgres")
+async def test_the_rule_for_postgres_prefers_the_installation_in_path():
+    variables = [{"name": "POSTGRES_PASSWORD", "value": "secret"}]
+    pod = build_pod("db", image="postgres", env=variables, args=["--wrong"], spec={"restartPolicy": "Never"})
+    async with Cluster(programs="programs.yaml", manifests=[pod]) as cluster:
+        ended = await cluster.client.wait_for("pod/db", "Failed", timeout=SECONDS)
+    assert ended.status.container_statuses[0].state.terminated.exit_code == 42
 
 
 async def test_redis_with_its_own_command_keeps_out_of_the_users_directory():
