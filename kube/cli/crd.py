@@ -27,22 +27,24 @@ _LIMITS_COMMENT: Final = (
 @click.option(
     "--webhook-service",
     metavar="NAMESPACE/NAME",
-    help="The Service of the webhooks. By default, both parts are the operator's name.",
+    help="The Service of the webhooks. By default, NAMESPACE and NAME are both the operator's name.",
 )
 @click.option("--webhook-url", metavar="URL", help="The URL of webhooks that run outside of the cluster.")
 @click.option(
     "--webhook-ca",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="The CA of the webhooks, in PEM. By default, cert-manager injects that of the Certificate with the Service's name.",
+    help="The CA of the webhooks, in PEM. By default, cert-manager injects the CA of the Certificate that "
+    "has the same name as the webhooks' Service.",
 )
 def crd(
     sources: tuple[str, ...], webhook_service: str | None, webhook_url: str | None, webhook_ca: Path | None
 ) -> None:
     """Print CRDs and webhook configurations as YAML.
 
-    A SOURCE is a Python file or a module, which is imported. It stands for all the CustomResource classes that
-    it defines and all its Operators, unless :NAME follows. Versions of one kind share a CRD. The storage version
-    is the kind of the Webhook that converts them, or else the first.
+    A SOURCE is a Python file or a module, which is imported. The output covers the CustomResource classes
+    that it defines and its Operators; SOURCE:NAME selects one. Classes that are versions of one kind share a
+    CRD. The storage version is the class passed as the kind of their conversion Webhook, or else the first
+    class.
 
     \b
     kube crd websites.py | kubectl apply --server-side -f -

@@ -101,7 +101,7 @@ def ls(output: str, folder: Path) -> None:
 def rm(names: tuple[str, ...], folder: Path) -> None:
     """Remove images by name or ID, including all of their tags.
 
-    Layers that a container or another image still uses are kept until that is removed too.
+    A layer is kept as long as a container or another image uses it.
     """
 
     async def run(store: "ImageStore") -> None:
@@ -117,7 +117,9 @@ def rm(names: tuple[str, ...], folder: Path) -> None:
 
 @image.command("import")
 @click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True))
-@click.option("--name", default="", help="The name of the image, if the archive has none or another one.")
+@click.option(
+    "--name", default="", help="Import the image under this name instead of its name in the archive."
+)
 @image_directory_option
 def import_(file: Path, name: str, folder: Path) -> None:
     """Import the images in an archive written by docker save or an OCI tool.

@@ -20,7 +20,7 @@ from kube.cluster.names import HOME_KUBECONFIG
     type=click.Path(path_type=Path, dir_okay=False),
     help="The kubeconfig to read, if kube up wrote it to another file with --kubeconfig.",
 )
-@click.option("--merge", is_flag=True, help="Add the cluster to --into and make it current.")
+@click.option("--merge", is_flag=True, help="Add the cluster to the --into file as its current context.")
 @click.option(
     "--into",
     default=HOME_KUBECONFIG,

@@ -30,7 +30,11 @@ from kube.dns.server import make_socket_binder
 @add_component_cli_options
 @click.option("--host", default="127.0.0.1", show_default=True, type=HOST, help="The address to listen at.")
 @click.option(
-    "--port", default=53, show_default=True, type=click.IntRange(0, 65535), help="0 picks a free one."
+    "--port",
+    default=53,
+    show_default=True,
+    type=click.IntRange(0, 65535),
+    help="The port. 0 picks a free one.",
 )
 @click.option(
     "--cluster-domain",

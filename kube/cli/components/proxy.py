@@ -59,7 +59,8 @@ def _validate_bind_address(_: object, __: object, text: str) -> str:
     show_default=True,
     metavar="CIDR[,CIDR]",
     callback=_parse_nodeport_addresses,
-    help="Open node ports only at the node's addresses in these ranges; primary stands for the addresses in the Node.",
+    help="Open node ports only at the node's addresses in these ranges; primary means the addresses in the "
+    "Node's status.",
 )
 @click.option(
     "--healthz-bind-address",
@@ -92,8 +93,8 @@ def proxy(  # noqa: PLR0917  # click passes the options as keyword arguments
 ) -> None:
     """Run a standalone kube-proxy against an API server.
 
-    It modifies the network that it runs in, which requires root. The nftables rules remain after it stops, so
-    that connections keep working until it restarts.
+    It modifies the network namespace that it runs in, which requires root. The nftables rules remain after it
+    stops, so that connections keep working until it restarts.
     """
     name = node_name or socket.gethostname().lower()
     if cleanup:

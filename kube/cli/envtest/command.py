@@ -34,27 +34,27 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
     default=0,
     type=click.IntRange(min=0),
     metavar="NUMBER",
-    help="Add simulated nodes, the scheduler and the controllers of nodes.  [default: none]",
+    help="Add simulated nodes, the scheduler and the nodeipam and nodelifecycle controllers.  [default: none]",
 )
 @click.option(
     "--kubernetes-version",
     "version",
     metavar="VERSION",
-    help=f"The version of the API, {KUBERNETES_VERSIONS[0]} to {KUBERNETES_VERSIONS[-1]}. A patch number goes only into "
-    f"the folder's name.  [default: {KUBERNETES_VERSIONS[-1]}]",
+    help=f"The version of the API, {KUBERNETES_VERSIONS[0]} to {KUBERNETES_VERSIONS[-1]}. A patch number affects only "
+    f"the name of the --layout subfolder.  [default: {KUBERNETES_VERSIONS[-1]}]",
 )
 @click.option(
     "--dir",
     "root",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Where to write the programs.  [default: in ~/.cache/kube-actors]",
+    help="Where to write the binaries.  [default: in ~/.cache/kube-actors]",
 )
 @click.option(
     "--layout",
     default="plain",
     show_default=True,
     type=click.Choice(list(_LAYOUTS)),
-    help="The tool that looks for the programs in a subfolder of --dir.",
+    help="Write the binaries to the subfolder of --dir that this tool expects. plain uses --dir itself.",
 )
 def envtest(
     controllers: tuple[str, ...], nodes: int, version: str | None, root: Path | None, layout: str

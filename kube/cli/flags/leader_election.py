@@ -47,8 +47,8 @@ def add_leader_election_options(function: C) -> C:
         default="true",
         show_default=True,
         type=click.BOOL,
-        help="Run only while this process holds the Lease, so that other processes can stand by. With "
-        "false, always run.",
+        help="Run the scheduler or controllers only while this process holds their leader election Lease. With "
+        "false, always run them.",
     )(function)
 
 

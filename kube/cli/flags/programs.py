@@ -15,12 +15,13 @@ host_image_option: Final = click.option(
     "host_images",
     multiple=True,
     metavar="IMAGE[=COMMAND]",
-    help="A shorthand for --program 'IMAGE=host-image COMMAND'. In a cluster with real nodes, it applies only to those.",
+    help="A shorthand for --program 'IMAGE=host-image COMMAND'. In a cluster with real nodes, simulated "
+    "nodes ignore it.",
 )
 require_programs_option: Final = click.option(
     "--require-programs",
     is_flag=True,
-    help="Let a pod fail with ErrImagePull if its image has no rule, instead of simulating it.",
+    help="Let a pod fail with ErrImagePull instead of being simulated if its image has no program.",
 )
 
 
@@ -37,9 +38,10 @@ def add_image_rule_options(function: C) -> C:
         "programs",
         multiple=True,
         metavar="IMAGE=PROGRAM",
-        help="What the pods of an image run: MODULE:NAME, a command, or the HOST:PORT of a running server. After the word "
-        "host-image, it is an entry point that pods can replace, so they can run anything on this machine. With "
-        "--runtime process, host://PATH allows pods to name that program as their image. Can be repeated.",
+        help="What the pods of an image run: MODULE:NAME, a command, or the HOST:PORT of a running server. With "
+        "'IMAGE=host-image COMMAND', a pod's own command overrides COMMAND, so pods can run anything on "
+        "this machine. With --runtime process, --program host://PATH lets pods run the executable PATH by "
+        "using host://PATH as their image. Can be repeated.",
     )(function)
 
 

@@ -36,7 +36,7 @@ def make_serving_options_decorator(usual_port: int) -> Callable[[Callable[..., N
         click.option(
             "--secure-port",
             type=click.IntRange(0, 65535),
-            help=f"The port of both endpoints; 0 disables them.  [default: {usual_port}, or none if that is in use]",
+            help=f"The port of /metrics and /healthz; 0 disables them.  [default: {usual_port}, or none if that is in use]",
         ),
         click.option(
             "--tls-cert-file", type=file, help="The server's certificate, PEM; by default a new one."

@@ -23,7 +23,7 @@ def add_tracing_cli_options(function: C) -> C:
     file = click.option(
         "--tracing-config-file",
         type=click.Path(path_type=Path, exists=True, dir_okay=False),
-        help="A TracingConfiguration: where traces go, and how many requests begin one.",
+        help="A TracingConfiguration: where traces go, and the sampling rate.",
     )
     return endpoint(file(function))
 

@@ -38,7 +38,8 @@ API_PORT: Final = 6443
 @click.option("--node-name", help="The name of the new node.  [default: this machine's name]")
 @click.option(
     "--node-ip",
-    help="The address at which the API server reaches this machine.  [default: the one that connects to HOST]",
+    help="The address at which the API server reaches this machine.  [default: the local address of the "
+    "connection to HOST]",
 )
 @port_option
 @runtime_option
@@ -52,8 +53,8 @@ API_PORT: Final = 6443
 @click.option(
     "--keep-containers",
     is_flag=True,
-    help="Keep real containers running when the command exits. The next start adopts them, and without this option "
-    "removes them when it exits.",
+    help="Keep real containers running when the command exits. The next kube join adopts them. It removes "
+    "them on exit unless it also has this option.",
 )
 @add_tracing_cli_options
 @log_level_option

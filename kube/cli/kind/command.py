@@ -21,14 +21,16 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
     type=click.Choice(("oci", "process", "simulated")),
     default="oci",
     show_default=True,
-    help="What runs the containers: oci pulls images, process runs your programs in containers, and simulated runs them as plain processes.",
+    help="What runs the containers: oci pulls images, process runs your programs in containers, and "
+    "simulated runs your programs as plain processes.",
 )
 @kubernetes_version_option
 @click.option(
     "--feature-gates",
     metavar="NAME=true",
     default="",
-    help="Turn feature gates of the API server on or off, separated by commas. They override those of kind's file.",
+    help="Turn feature gates of the API server on or off, separated by commas. They override those in kind's "
+    "config file.",
 )
 @add_image_rule_options
 @require_programs_option
@@ -42,7 +44,8 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
 @click.option(
     "--skip-docker-build",
     is_flag=True,
-    help="Also add a program docker that skips docker build for images with a rule, and passes other commands to Docker.",
+    help="Also add a docker wrapper that skips docker build for images that you map to programs. It passes "
+    "other commands to Docker.",
 )
 def kind(
     *,

@@ -68,21 +68,23 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     "--samples",
     multiple=True,
     type=click.Path(path_type=Path, exists=True),
-    help="Custom resources to change field by field. Without --test, they are also the test. Can be repeated.",
+    help="Custom resources whose fields shake changes one at a time. Without --test, shake also generates "
+    "the test from them. Can be repeated.",
 )
 @click.option(
     "--program",
     "programs",
     multiple=True,
     metavar="IMAGE=COMMAND",
-    help="Run this command for the pods with this image, as kube up does. Can be repeated. Without words after --, "
-    "the first one is the operator, which runs as the pod of its Deployment in --setup.",
+    help="Run this command for the pods with this image, as kube up does. Can be repeated. If you give no "
+    "OPERATOR command after --, the first --program is the operator. It then runs as the pod of the "
+    "Deployment in --setup that uses IMAGE.",
 )
 @click.option(
     "--programs",
     "programs_file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="A YAML file with such rules for other pods than the operator's.",
+    help="A YAML file that maps images to programs, for pods other than the operator's.",
 )
 @click.option(
     "--ignore",
@@ -94,12 +96,12 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     "--only",
     multiple=True,
     metavar="TRIAL",
-    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, timeout-read, "
-    "change, rbac, baseline, or names with *. Can be repeated.",
+    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, "
+    "timeout-read, change, rbac, baseline, or a trial name with * as a wildcard. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
 @click.option(
-    "--list", is_flag=True, help="Do the baseline runs, and print the trials instead of running them."
+    "--list", is_flag=True, help="Run the test without faults, and print the trials instead of running them."
 )
 @click.option(
     "--shard",
@@ -114,7 +116,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 @click.option(
     "--known",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="A file of accepted findings, which are reported but do not fail.",
+    help="A file of accepted findings, which are reported but do not fail the run.",
 )
 @click.option("--accept", is_flag=True, help="Record the findings of this run in the file of --known.")
 @click.option(
@@ -126,14 +128,15 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 @click.option(
     "--budget",
     metavar="DURATION",
-    help="Start no more trials after this time, such as 5m. Those that are running get the time of one more run, and at least --timeout.",
+    help="Start no more trials after this time, such as 5m. Running trials may continue for --timeout, or "
+    "for the duration of a run without faults if that is longer.",
 )
 @click.option(
     "--min-coverage",
     metavar="SHARE",
     default="10%",
     show_default=True,
-    help="The share of the planned trials that must have a verdict for the exit status to be 0.",
+    help="The share of the planned trials that must have a verdict (clean or finding) for exit status 0.",
 )
 @click.option("--runs", default=3, show_default=True, help="The number of baseline runs without faults.")
 @click.option(
@@ -148,14 +151,16 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     metavar="DURATION",
     default="10s",
     show_default=True,
-    help="The time that a wrong state must last. It should be longer than the operator's back-off and polling period.",
+    help="How long the operator gets to correct a wrong state. It should be longer than the operator's "
+    "back-off and polling period.",
 )
 @click.option(
     "--timeout",
     metavar="DURATION",
     default="60s",
     show_default=True,
-    help="The limit for the operator's start, for settling, and for the test while nothing changes.",
+    help="How long to wait for the operator to start, for writes to stop, and for a test during which no "
+    "object changes.",
 )
 @click.option(
     "--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="The number of nodes."
@@ -169,17 +174,18 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
-    The operator is killed after each of its writes, loses responses, gets errors, and sees delayed, missed
-    and stale states. Each trial must end in the same state as the runs without faults. The operator and the
-    test find their cluster through $KUBECONFIG.
+    A trial is a run with one fault: the operator is killed after a write, loses a response, gets an error, or
+    sees delayed, missed or stale states. The cluster must end in the same state as without faults. The
+    operator and the test find their cluster through $KUBECONFIG.
 
     \b
       kube shake -- ./bin/manager    # in a kubebuilder project
       kube shake --setup chart --program 'example.com/operator=./operator' --samples site.yaml
       kube shake --setup config/crd --test ./create-and-scale.sh -- python websites.py
 
-    The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
-    reached or not confirmed, if a kind of fault had no verdict, or if fewer trials than --min-coverage had one.
+    The exit status is 1 if there are new findings, and 2 if the test can't pass even without faults. It is 3
+    if a trial was "not reached" (its fault never happened) or "not confirmed" (inconclusive). It is also 3 if
+    too few trials had a verdict: none for some kind of fault, or fewer than --min-coverage overall.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast

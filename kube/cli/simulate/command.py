@@ -31,15 +31,16 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--report",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The HTML file to write.  [default: SCENARIO.html in the current directory; with -o json or csv none]",
+    help="The HTML file to write.  [default: SCENARIO.html in the current directory, or no file with -o json "
+    "or csv]",
 )
 @click.option("--real-time", is_flag=True, help="Run in real time instead of virtual time.")
 @click.option(
     "--scheduler-kubeconfig",
     "kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write a kubeconfig to this file, and leave the scheduling to a kube-scheduler that connects with it. The "
-    "scenario begins when it has placed a first pod, and runs in real time.",
+    help="Write a kubeconfig to this file, and leave the scheduling to a kube-scheduler that connects with "
+    "it. The scenario runs in real time, and begins once that scheduler has placed a pod.",
 )
 @click.option(
     "--survive",
@@ -52,9 +53,10 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--fit",
     metavar="WORKLOAD|FILE",
-    help="Ask: how many more replicas fit, and what runs out first? A file, directory, URL, kustomization or Helm chart has workloads that are not deployed yet.",
+    help="Ask: how many more replicas fit, and what runs out first? For workloads that are not deployed yet, "
+    "give a file, directory, URL, kustomization or Helm chart.",
 )
-@click.option("--fewest-nodes", is_flag=True, help="Ask: how few of the nodes hold all pods?")
+@click.option("--fewest-nodes", is_flag=True, help="Ask: how many of the nodes are needed to hold all pods?")
 @click.option(
     "--from", "dump", type=click.Path(path_type=Path), help="The dump or snapshot that a question is about."
 )
@@ -62,25 +64,28 @@ from kube.cli.flags.options import build_log_level_option
     "--kubeconfig",
     "cluster",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The running cluster that a question is about. It gets only list requests, and none for Secrets.",
+    help="The running cluster that a question is about. The command only lists its objects, and skips Secrets.",
 )
 @click.option(
     "--save-dump",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Save the cluster of --kubeconfig, or else kubectl's current one, in this file for --from. The dump has every kind that a simulation needs. It has no Secret, and masks variables, commands and other inline values.",
+    help="Write a dump for --from to this file, from the cluster of --kubeconfig or else kubectl's current "
+    "one. It has every kind that a simulation needs, but no Secrets. Placeholders replace environment "
+    "variables, commands and other inline values.",
 )
 @click.option("--context", help="The kubeconfig's context to use.")
 @click.option(
     "--write-scenario",
     "folder",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Write the scenarios of a question into this folder.",
+    help="Write the scenarios that are generated to answer a question into this folder.",
 )
 @click.option(
     "--accept",
     metavar="REASON",
     multiple=True,
-    help="Give a verdict although some things were not checked for this reason, such as no-requests. The output names the reasons. Can be repeated, or list several with commas.",
+    help="Give a verdict even if REASON prevented some checks, such as no-requests (pods without resource "
+    "requests). The output names the reasons. Can be repeated, or list several with commas.",
 )
 @click.option(
     "--output",
@@ -107,11 +112,11 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     """Run a scenario on a simulated cluster, and report what happened to its pods.
 
     A simulated hour takes seconds. If you give several scenarios, they are compared. Ctrl-C stops the run
-    early and reports the results so far. The exit status is 1 if an expectation fails or the answer is no,
-    and 3 if something could not be checked.
+    early and reports the results so far. The exit status is 1 if an expectation fails or a question's answer
+    is no, and 3 if something could not be checked.
 
-    You can ask three questions about capacity and placement in your own cluster without a scenario, for
-    example: kube simulate --from cluster.yaml --survive
+    Without a scenario, --survive, --fit and --fewest-nodes each ask a question about your own cluster or a
+    dump of it: kube simulate --from cluster.yaml --survive
 
     A scenario can also start from such a dump, using its "from" field, or it can define the nodes and
     workloads itself:

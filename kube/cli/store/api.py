@@ -33,7 +33,7 @@ _API_OPTIONS: Final = (
     click.option(
         "--client-cert-auth",
         is_flag=True,
-        help="Require --trusted-ca-file, and so a certificate of each client.",
+        help="Require client certificates. Needs --trusted-ca-file, which also requires them by itself.",
     ),
     click.option(
         "--listen-metrics-urls",

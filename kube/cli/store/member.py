@@ -47,7 +47,8 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     "--initial-cluster-token",
     default="etcd-cluster",
     show_default=True,
-    help="Part of the ids of the store and its members. Give each store another one, so that members never mix.",
+    help="Used to derive the IDs of the store and its members. Give each store its own token, so that no "
+    "member joins the wrong store.",
 )
 @click.option("--peer-cert-file", type=PEM_FILE, help="This member's certificate for its peers, PEM.")
 @click.option("--peer-key-file", type=PEM_FILE, help="Its private key, PEM.")

@@ -38,7 +38,8 @@ def snapshot() -> None:
 @click.option(
     "--member",
     metavar="ID",
-    help="Read only this member in --data-dir, for example because others are damaged. Its directory is member-ID.",
+    help="Read only this member in --data-dir, for example because others are damaged. Its subdirectory is "
+    "named member-ID.",
 )
 @click.option(
     "--salvage", is_flag=True, help="If the --member is damaged, save what was written before the damage."
@@ -201,7 +202,8 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
 @click.option(
     "--without-users",
     is_flag=True,
-    help="Restore the backup of an etcd with authentication without its users and roles: every client may then do everything.",
+    help="Accept a backup of an etcd that had authentication on, and drop its users and roles. Every client "
+    "then has full access.",
 )
 @click.option(
     "--bump-revision",

@@ -69,7 +69,7 @@ GROUPS: Final = {
     show_default=True,
     callback=lambda _, __, text: _parse_node_counts(text),
     metavar="NUMBER",
-    help="The number of nodes. simulated=2,oci=1 gives them different runtimes.",
+    help="The number of nodes. To mix runtimes, give a number for each: simulated=2,oci=1.",
 )
 @click.option(
     "--replicas",
@@ -79,8 +79,9 @@ GROUPS: Final = {
 @click.option(
     "--store",
     metavar="URL",
-    help="Keep everything in this etcd instead of in memory: etcd://HOST:PORT[,HOST:PORT][/PREFIX]. Several commands with "
-    "the same one make a cluster with several control planes, of which one schedules and runs the controllers.",
+    help="Keep everything in this etcd instead of in memory: etcd://HOST:PORT[,HOST:PORT][/PREFIX]. Several "
+    "kube up processes with the same URL form one cluster, and one of them runs the scheduler and the "
+    "controllers.",
 )
 @click.option("--store-cafile", metavar="FILE", default="", help="The certificate authority of etcd, PEM.")
 @click.option("--store-certfile", metavar="FILE", default="", help="The client certificate for etcd, PEM.")
@@ -89,14 +90,16 @@ GROUPS: Final = {
     "--data-dir",
     type=DATA_DIRECTORY,
     metavar="DIR",
-    help="Keep the data in this directory; with --store, only the nodes and their volumes.  [default: in memory]",
+    help="Keep the data in this directory. With --store, it holds only the nodes and volumes.  [default: in "
+    "memory]",
 )
 @click.option(
     "--from",
     "original",
     type=click.Path(path_type=Path, exists=True),
-    help="Start as a copy of a file from kube snapshot, or of a real cluster's dump: kubectl get -A -o yaml, kubectl "
-    "cluster-info dump or a Velero backup, as a file, folder or .tar.gz. --nodes adds to its nodes.",
+    help="Start from a kube snapshot file, or from a dump of a real cluster. A dump is a file, folder or "
+    ".tar.gz from kubectl get -A -o yaml, kubectl cluster-info dump or a Velero backup. --nodes adds "
+    "more nodes.",
 )
 @click.option(
     "--etcd-port",
@@ -122,7 +125,7 @@ GROUPS: Final = {
     is_flag=True,
     help="Serve a live page of the cluster, and print its link.",
 )
-@click.option("--detach", is_flag=True, help="Return when it is ready. It runs until kube down.")
+@click.option("--detach", is_flag=True, help="Return once the cluster is ready; kube down stops it.")
 @click.option("--is-detached", is_flag=True, hidden=True)
 @click.option(
     "--kubeconfig",
@@ -130,7 +133,7 @@ GROUPS: Final = {
     type=click.Path(path_type=Path, dir_okay=False),
     help="The file to write.  [default: ~/.kube/kube-actors.yaml, or kube-actors-NAME.yaml there]",
 )
-@click.option("--merge", is_flag=True, help="Also make it the current context of ~/.kube/config.")
+@click.option("--merge", is_flag=True, help="Add the cluster to ~/.kube/config as current context.")
 @click.option(
     "--test-bench", is_flag=True, help="Let administrators inject faults and read the requests of clients."
 )
@@ -149,13 +152,15 @@ GROUPS: Final = {
     "--publish",
     multiple=True,
     metavar="PORT:NODE_PORT",
-    help="Open a port of real nodes, or a nodePort of pods with --program, on 127.0.0.1: 8080:30080, or 5353:30053/udp. 0 picks a free port, and "
-    "8080:node-1:80 leads to one node only. Can be repeated.",
+    help="Forward PORT on 127.0.0.1 to NODE_PORT, as in 8080:30080 or 5353:30053/udp. NODE_PORT is a port of "
+    "real nodes, or the nodePort of a Service whose pods run a --program. PORT 0 picks a free port. "
+    "8080:node-1:80 forwards to one node only. Can be repeated.",
 )
 @click.option(
     "--load-balancers",
     is_flag=True,
-    help="Give each Service of type LoadBalancer an address. With real nodes it works from this machine.",
+    help="Give each Service of type LoadBalancer an address. With real nodes, this machine can connect to "
+    "that address.",
 )
 @click.option(
     "--filename",
@@ -182,7 +187,7 @@ GROUPS: Final = {
     "--simulation",
     "simulation_file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="A YAML file that says what simulated nodes and pods do. If it has nodes, they replace those of --nodes.",
+    help="A YAML file that says what simulated nodes and pods do. If it defines nodes, leave out --nodes.",
 )
 @click.option(
     "--encryption-provider-config",
@@ -202,8 +207,8 @@ GROUPS: Final = {
     callback=lambda _, __, text: _parse_runtime_config(text),
     metavar="VERSION=true",
     default="",
-    help="Turn API versions on or off, separated by commas: scheduling.k8s.io/v1beta1=true for "
-    "PodGroups, whose pods are scheduled together.",
+    help="Turn API versions on or off, separated by commas. For example, scheduling.k8s.io/v1beta1=true "
+    "enables PodGroups (gang scheduling).",
 )
 @click.option(
     "--scheduler-config",
@@ -213,7 +218,8 @@ GROUPS: Final = {
 @click.option(
     "--service-cluster-ip-range",
     metavar="CIDR",
-    help="The addresses of Services, for a cluster in memory. With simulated nodes, IPV4,IPV6 is dual-stack.  [default: 10.96.0.0/12]",
+    help="The IP range of Services. Only an in-memory cluster can change it. With simulated nodes, give "
+    "IPV4,IPV6 for dual-stack.  [default: 10.96.0.0/12]",
 )
 @click.option(
     "--enable-admission-plugins",

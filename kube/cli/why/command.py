@@ -35,7 +35,7 @@ MAX_WIDTH: Final = 110
 @click.command()
 @click.argument("words", metavar="POD", nargs=-1, required=True)
 @click.option("--namespace", "-n", default="", help="The pod's namespace.  [default: that of the kubeconfig]")
-@click.option("--node", default="", help="A node to compare with the pod's.")
+@click.option("--node", default="", help="A node to compare with the pod's node.")
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -46,8 +46,8 @@ MAX_WIDTH: Final = 110
 @click.option(
     "--scheduler-config",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="The KubeSchedulerConfiguration of a scheduler that runs outside of kube up, unless it has the default "
-    "plugins.",
+    help="The scheduler's KubeSchedulerConfiguration. Needed only if the scheduler runs outside of kube up "
+    "and has non-default plugins.",
 )
 @output_option
 def why(  # noqa: PLR0917  # click passes the options as keyword arguments
