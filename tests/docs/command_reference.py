@@ -20,7 +20,7 @@ This page is generated from the code. The command is installed as `kube`, and as
 | find an operator's bugs | [`kube shake`](#kube-shake) |
 | ask what would happen to a cluster | [`kube simulate`](#kube-simulate) |
 
-An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows all of them in a terminal.
+An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows all of a command's options in a terminal.
 For completion with the Tab key, add a line to your shell's startup file:
 
 | Shell | Line |
