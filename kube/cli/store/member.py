@@ -41,7 +41,7 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     type=click.Choice(["new", "existing"]),
     default="new",
     show_default=True,
-    help="With existing, the member joins a running store, to which it must have been added before.",
+    help="Pass existing to join a running store, to which the member must have been added before.",
 )
 @click.option(
     "--initial-cluster-token",
