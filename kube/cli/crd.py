@@ -41,10 +41,10 @@ def crd(
 ) -> None:
     """Print CRDs and webhook configurations as YAML.
 
-    A SOURCE is a Python file or a module, which is imported. The output covers the CustomResource classes
-    that it defines and its Operators; SOURCE:NAME selects one. Classes that are versions of one kind share a
-    CRD. The storage version is the class passed as the kind of their conversion Webhook, or else the first
-    class.
+    A SOURCE is a Python file or a module, which is imported. The output covers its Operators and the
+    CustomResource classes that it defines. SOURCE:NAME selects one Operator or class. Classes that are
+    versions of one kind share a CRD. The first class is the storage version, unless a Webhook(CLASS,
+    convert=...) names another.
 
     \b
     kube crd websites.py | kubectl apply --server-side -f -

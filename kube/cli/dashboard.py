@@ -20,7 +20,7 @@ _TIMEOUT_SECONDS: Final = 30
 def dashboard(name: str | None) -> None:
     """Print the link to the dashboard of a running cluster.
 
-    If the cluster was started without --dashboard, it serves the page from now on.
+    A cluster that was started without --dashboard begins to serve the page.
     """
     running = {facts["name"]: facts for facts in list_running_clusters()}
     name = name or find_name_from_environment() or (next(iter(running)) if len(running) == 1 else DEFAULT)

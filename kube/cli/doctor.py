@@ -21,8 +21,8 @@ from kube.cri.runtimes import (
 def doctor(output: str) -> None:
     """Test each container runtime on this machine, and suggest fixes for those that fail.
 
-    Each runtime runs one container as your user, in separate Linux namespaces. Nothing is installed, changed
-    or left behind. The exit code is 0 even if a runtime does not work.
+    Each test runs one container as your user, in separate Linux namespaces. Nothing is installed, changed or
+    left behind. The exit code is 0 even if a runtime does not work.
     """
     verdicts, auto = run(_check_all_runtimes())
     if output == "json":

@@ -37,7 +37,10 @@ _RBAC: Final = "rbac.authorization.k8s.io"
 @click.command()
 @add_cluster_selection_options
 @click.option(
-    "--role", default="cluster-admin", show_default=True, help="The token's ClusterRole. view only reads."
+    "--role",
+    default="cluster-admin",
+    show_default=True,
+    help="The token's ClusterRole. Use view for read-only access.",
 )
 @click.option(
     "--shell",
@@ -55,8 +58,9 @@ def env(name: str | None, kubeconfig: Path | None, role: str, shell: str | None,
 
     In PowerShell, run: kube env | Invoke-Expression
 
-    The token is valid for one day. It belongs to the service account kube-env-ROLE in kube-system, which the
-    command creates and binds to the role. Deleting the account revokes its tokens.
+    The token is valid for one day. It belongs to the service account kube-system/kube-env-ROLE. The command
+    creates that account, and binds it to the ClusterRole that --role names. Deleting the account revokes its
+    tokens.
     """  # noqa: D301  # click needs the \b as a character
     path = find_kube_up_kubeconfig(kubeconfig, name).absolute()
     try:

@@ -52,7 +52,7 @@ image_directory_option: Final = click.option(
 
 @click.group()
 def image() -> None:
-    """Pull, list, remove and import the images of real nodes on this machine."""
+    """Pull, list, remove and import container images. This machine's real nodes use them."""
 
 
 @image.command()
@@ -60,7 +60,8 @@ def image() -> None:
 @click.option(
     "--authfile",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="A config.json with credentials, as docker login writes it. Its credential helpers are asked too.",
+    help="A config.json with credentials, as docker login writes it. If the file names credential helpers, "
+    "they are used too.",
 )
 @add_image_registry_options
 @image_directory_option

@@ -18,9 +18,9 @@ from kube.cluster.names import HOME_KUBECONFIG
     "--from",
     "source",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig to read, if kube up wrote it to another file with --kubeconfig.",
+    help="Read this kubeconfig, written by kube up --kubeconfig.",
 )
-@click.option("--merge", is_flag=True, help="Add the cluster to the --into file as its current context.")
+@click.option("--merge", is_flag=True, help="Add the cluster to your kubeconfig as the current context.")
 @click.option(
     "--into",
     default=HOME_KUBECONFIG,

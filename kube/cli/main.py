@@ -60,7 +60,7 @@ COMMANDS: Final = {
         "kube.cli.bench.command",
         "Measure your workload or operator on any cluster, and compare the results.",
     ),
-    "image": ("kube.cli.image", "Pull, list, remove and import the images of real nodes."),
+    "image": ("kube.cli.image", "Pull, list, remove and import container images for real nodes."),
     "program": ("kube.cli.program", "Run an application or a coroutine function as a container's command."),
     "token": (
         "kube.cli.token.command",

@@ -10,11 +10,11 @@ import click
 @click.argument("target", metavar="MODULE:NAME")
 @click.argument("args", nargs=-1, type=click.UNPROCESSED)
 def program(target: str, args: tuple[str, ...]) -> None:
-    """Run an application or a pod's coroutine function as a container's command.
+    """Run a Python application or coroutine function. Use this as a container's command.
 
-    An ASGI, WSGI or aiohttp application listens on the port that --port in ARGS gives, or else on $PORT or 8000.
-    --threads or $WSGI_THREADS sets the number of threads of a WSGI application. A coroutine function is called with a
-    PodProgram that holds ARGS. On SIGTERM, the program stops gracefully and exits with 143.
+    An ASGI, WSGI or aiohttp application takes its port from --port in ARGS, or else from $PORT. The default
+    is 8000. --threads or $WSGI_THREADS sets the number of threads of a WSGI application. A coroutine function
+    is called with a PodProgram that holds ARGS. On SIGTERM, the program stops gracefully and exits with 143.
 
     MODULE may also be a Python file. To call a factory or a main function, add parentheses: 'main:create_app()'.
     """

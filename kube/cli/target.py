@@ -22,7 +22,9 @@ C = TypeVar("C", bound=Callable[..., Any])
 DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
 
 name_option: Final = click.option(
-    "--name", callback=validate_cluster_name, help=f"The cluster, as in kube list.  [default: {DEFAULT_HELP}]"
+    "--name",
+    callback=validate_cluster_name,
+    help=f"A cluster from kube list.  [default: the one in {DEFAULT_HELP}]",
 )
 
 

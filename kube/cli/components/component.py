@@ -56,7 +56,7 @@ def add_component_cli_options(function: Callable[..., None]) -> Callable[..., No
     kubeconfig = click.option(
         "--kubeconfig",
         type=click.Path(path_type=Path, dir_okay=False),
-        help="The kubeconfig to reach the API server with. Inside a pod, its service account is the default.",
+        help="The kubeconfig for the API server. In a pod, the default is the pod's service account.",
     )
     return log_level_option(add_tracing_cli_options(kubeconfig(command)))
 

@@ -57,7 +57,7 @@ from kube.controllers.names import TRUST_BUNDLE_PUBLISHER, select_enabled_contro
     "--service-account-private-key-file",
     "token_key",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="The private key, PEM, that signs the tokens in Secrets. It must be the API server's.",
+    help="The API server's private key for service account tokens, PEM. It signs the tokens in Secrets.",
 )
 @click.option(
     "--cluster-signing-cert-file",

@@ -63,7 +63,7 @@ def dns(  # noqa: PLR0917  # click passes the options as keyword arguments
     servers: tuple[str, ...],
     verify_pods: bool,
 ) -> None:
-    """Run a standalone DNS server for Service and pod names against an API server."""
+    """Run a standalone DNS server against an API server. It resolves Service and pod names."""
     settings = ClusterDnsSettings(
         domain=cluster_domain.strip(".").lower(),
         upstreams=parse_upstream_dns_servers(servers or None),

@@ -51,7 +51,7 @@ def _validate_bind_address(_: object, __: object, text: str) -> str:
     type=click.Choice(["auto", "nftables", "userspace"]),
     default="auto",
     show_default=True,
-    help="auto uses nftables if it is available.",
+    help="How traffic is forwarded. auto uses nftables if available.",
 )
 @click.option(
     "--nodeport-addresses",
@@ -93,8 +93,8 @@ def proxy(  # noqa: PLR0917  # click passes the options as keyword arguments
 ) -> None:
     """Run a standalone kube-proxy against an API server.
 
-    It modifies the network namespace that it runs in, which requires root. The nftables rules remain after it
-    stops, so that connections keep working until it restarts.
+    It needs root, because it modifies its network namespace. In nftables mode, its rules remain after it
+    stops, so connections keep working until it restarts.
     """
     name = node_name or socket.gethostname().lower()
     if cleanup:

@@ -27,21 +27,22 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
 @click.option(
     "--controllers",
     callback=lambda _, __, text: parse_controller_names(text) if text else (),
-    help="The controllers to run, separated by commas: garbagecollector,namespace, or * for all.  [default: none]",
+    help="The controllers to run, such as garbagecollector,namespace. Use * for all.  [default: none]",
 )
 @click.option(
     "--nodes",
     default=0,
     type=click.IntRange(min=0),
     metavar="NUMBER",
-    help="Add simulated nodes, the scheduler and the nodeipam and nodelifecycle controllers.  [default: none]",
+    help="Add simulated nodes, the scheduler, and the controllers nodeipam and nodelifecycle.  [default: "
+    "none]",
 )
 @click.option(
     "--kubernetes-version",
     "version",
     metavar="VERSION",
     help=f"The version of the API, {KUBERNETES_VERSIONS[0]} to {KUBERNETES_VERSIONS[-1]}. A patch number affects only "
-    f"the name of the --layout subfolder.  [default: {KUBERNETES_VERSIONS[-1]}]",
+    f"a folder name (see --layout).  [default: {KUBERNETES_VERSIONS[-1]}]",
 )
 @click.option(
     "--dir",
@@ -54,7 +55,7 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
     default="plain",
     show_default=True,
     type=click.Choice(list(_LAYOUTS)),
-    help="Write the binaries to the subfolder of --dir that this tool expects. plain uses --dir itself.",
+    help="Write the binaries to the subfolder of --dir where the named tool looks. plain uses --dir itself.",
 )
 def envtest(
     controllers: tuple[str, ...], nodes: int, version: str | None, root: Path | None, layout: str

@@ -25,8 +25,11 @@ class _Duration(click.ParamType):  # type: ignore[type-arg]  # generic in some v
 DURATION: Final = _Duration()
 
 _DURATIONS: Final = {
-    "lease-duration": ("15s", "The time after the last renewal when another process may take over."),
-    "renew-deadline": ("10s", "The time after the last renewal when this process stops leading."),
+    "lease-duration": (
+        "15s",
+        "How long other processes wait after the Lease's last renewal before they take over.",
+    ),
+    "renew-deadline": ("10s", "How long this process keeps leading after the Lease's last renewal."),
     "retry-period": ("2s", "How often the Lease is renewed."),
 }
 

@@ -49,7 +49,8 @@ runtime_option: Final = click.option(
     show_default=True,
     type=click.Choice(RUNTIMES),
     metavar="NAME",
-    help="What runs the containers: simulated, or on Linux process, oci or containerd. auto picks the best one that works here.",
+    help="What runs the containers: simulated, process, oci or containerd. auto picks the best one that "
+    "works here. Nodes that are not simulated are called real nodes, and need Linux.",
 )
 
 
@@ -91,7 +92,7 @@ def add_image_registry_options(function: F) -> F:
         metavar="[REGISTRY=]URL",
         multiple=True,
         callback=lambda _, __, texts: _parse_mirrors(texts),
-        help="A mirror to try before a registry (docker.io by default). Can be repeated.",
+        help="A mirror to try before REGISTRY, which defaults to docker.io. Can be repeated.",
     )(function)
     return click.option(
         "--plain-http",

@@ -15,13 +15,13 @@ host_image_option: Final = click.option(
     "host_images",
     multiple=True,
     metavar="IMAGE[=COMMAND]",
-    help="A shorthand for --program 'IMAGE=host-image COMMAND'. In a cluster with real nodes, simulated "
-    "nodes ignore it.",
+    help="A shorthand for --program 'IMAGE=host-image COMMAND'. If the cluster has real nodes, only they use "
+    "it.",
 )
 require_programs_option: Final = click.option(
     "--require-programs",
     is_flag=True,
-    help="Let a pod fail with ErrImagePull instead of being simulated if its image has no program.",
+    help="If a pod's image has no program, fail with ErrImagePull instead of simulating it.",
 )
 
 
@@ -38,10 +38,10 @@ def add_image_rule_options(function: C) -> C:
         "programs",
         multiple=True,
         metavar="IMAGE=PROGRAM",
-        help="What the pods of an image run: MODULE:NAME, a command, or the HOST:PORT of a running server. With "
-        "'IMAGE=host-image COMMAND', a pod's own command overrides COMMAND, so pods can run anything on "
-        "this machine. With --runtime process, --program host://PATH lets pods run the executable PATH by "
-        "using host://PATH as their image. Can be repeated.",
+        help="What the pods of IMAGE run: a Python MODULE:NAME, a command, a running server's HOST:PORT, or "
+        "'host-image COMMAND'. In the last form, a pod's own command overrides COMMAND, so pods can run "
+        "anything on this machine. With --runtime process, --program host://PATH allows the image "
+        "host://PATH, which runs the executable PATH. Can be repeated.",
     )(function)
 
 

@@ -53,8 +53,8 @@ API_PORT: Final = 6443
 @click.option(
     "--keep-containers",
     is_flag=True,
-    help="Keep real containers running when the command exits. The next kube join adopts them. It removes "
-    "them on exit unless it also has this option.",
+    help="Keep real containers running when the command exits. The next kube join adopts them. Give it this "
+    "option too, or it removes them on exit.",
 )
 @add_tracing_cli_options
 @log_level_option
@@ -75,9 +75,9 @@ def join(  # noqa: PLR0917  # click passes the options as keyword arguments
     log_level: str,
     **traces: Any,
 ) -> None:
-    """Make this machine a node of the cluster at HOST. Ctrl-C stops it.
+    """Make this machine a node of the cluster at HOST. Ctrl-C stops the node.
 
-    The token identifies the cluster's CA, so that the node cannot join the wrong cluster. The node gets its
+    The --token identifies the cluster's CA, so that the node cannot join the wrong cluster. The node gets its
     own certificate and renews it. After a restart, the same command reuses that certificate.
     """
     exit_on_ctrl_c()

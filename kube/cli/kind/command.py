@@ -29,8 +29,8 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
     "--feature-gates",
     metavar="NAME=true",
     default="",
-    help="Turn feature gates of the API server on or off, separated by commas. They override those in kind's "
-    "config file.",
+    help="A comma-separated list of the API server's feature gates, each true or false. They override those "
+    "in kind's config file.",
 )
 @add_image_rule_options
 @require_programs_option
@@ -44,8 +44,8 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
 @click.option(
     "--skip-docker-build",
     is_flag=True,
-    help="Also add a docker wrapper that skips docker build for images that you map to programs. It passes "
-    "other commands to Docker.",
+    help="Add a docker wrapper to the directory. It skips docker build for images that have a program, and "
+    "passes other commands to Docker.",
 )
 def kind(
     *,
@@ -59,7 +59,7 @@ def kind(
     simulation_file: Path | None,
     skip_docker_build: bool,
 ) -> None:
-    """Print a directory with a kind replacement that creates kube-actors clusters.
+    """Print a directory with a replacement for kind. The replacement creates kube-actors clusters.
 
     Use it as: PATH=$(kube kind):$PATH
     """

@@ -68,8 +68,8 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     "--samples",
     multiple=True,
     type=click.Path(path_type=Path, exists=True),
-    help="Custom resources whose fields shake changes one at a time. Without --test, shake also generates "
-    "the test from them. Can be repeated.",
+    help="Sample custom resources. The command changes their fields one at a time. Without --test, it also "
+    "generates the test from them. Can be repeated.",
 )
 @click.option(
     "--program",
@@ -77,8 +77,8 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     multiple=True,
     metavar="IMAGE=COMMAND",
     help="Run this command for the pods with this image, as kube up does. Can be repeated. If you give no "
-    "OPERATOR command after --, the first --program is the operator. It then runs as the pod of the "
-    "Deployment in --setup that uses IMAGE.",
+    "OPERATOR command after --, the first --program is the operator. A Deployment in --setup must then use "
+    "IMAGE, and the operator runs as its pod.",
 )
 @click.option(
     "--programs",
@@ -96,8 +96,8 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     "--only",
     multiple=True,
     metavar="TRIAL",
-    help="Run only these trials: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, "
-    "timeout-read, change, rbac, baseline, or a trial name with * as a wildcard. Can be repeated.",
+    help="Run only one kind of trial: kill, lose-answer, fail, conflict, hold, hide, stale, fail-read, "
+    "timeout-read, change, rbac or baseline. Or give a trial's name, with * as a wildcard. Can be repeated.",
 )
 @click.option("--replay", metavar="TRIAL", help="Run this trial, and leave its cluster running until Ctrl-C.")
 @click.option(
@@ -118,7 +118,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     type=click.Path(path_type=Path, dir_okay=False),
     help="A file of accepted findings, which are reported but do not fail the run.",
 )
-@click.option("--accept", is_flag=True, help="Record the findings of this run in the file of --known.")
+@click.option("--accept", is_flag=True, help="Record this run's findings in the --known file.")
 @click.option(
     "--jobs",
     "-j",
@@ -128,15 +128,16 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 @click.option(
     "--budget",
     metavar="DURATION",
-    help="Start no more trials after this time, such as 5m. Running trials may continue for --timeout, or "
-    "for the duration of a run without faults if that is longer.",
+    help="Start no more trials after this time, such as 5m. Running trials get extra time: --timeout or the "
+    "length of a fault-free run, whichever is longer.",
 )
 @click.option(
     "--min-coverage",
     metavar="SHARE",
     default="10%",
     show_default=True,
-    help="The share of the planned trials that must have a verdict (clean or finding) for exit status 0.",
+    help='The share of the planned trials that must be conclusive, which means the verdict "clean" or '
+    '"finding".',
 )
 @click.option("--runs", default=3, show_default=True, help="The number of baseline runs without faults.")
 @click.option(
@@ -159,8 +160,8 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
     metavar="DURATION",
     default="60s",
     show_default=True,
-    help="How long to wait for the operator to start, for writes to stop, and for a test during which no "
-    "object changes.",
+    help="How long to wait for the operator to start, and for writes to stop. A test counts as hung if no "
+    "object changes for this long.",
 )
 @click.option(
     "--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="The number of nodes."
@@ -174,18 +175,19 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 
-    A trial is a run with one fault: the operator is killed after a write, loses a response, gets an error, or
-    sees delayed, missed or stale states. The cluster must end in the same state as without faults. The
-    operator and the test find their cluster through $KUBECONFIG.
+    A trial is a test run with one fault. The operator is killed after a write, loses a response, gets an
+    error, misses a state, or sees a delayed or stale one. If the cluster ends in a different state than
+    without faults, that is a finding. The operator and the test find their cluster through $KUBECONFIG.
 
     \b
       kube shake -- ./bin/manager    # in a kubebuilder project
       kube shake --setup chart --program 'example.com/operator=./operator' --samples site.yaml
       kube shake --setup config/crd --test ./create-and-scale.sh -- python websites.py
 
-    The exit status is 1 if there are new findings, and 2 if the test can't pass even without faults. It is 3
-    if a trial was "not reached" (its fault never happened) or "not confirmed" (inconclusive). It is also 3 if
-    too few trials had a verdict: none for some kind of fault, or fewer than --min-coverage overall.
+    The exit status is 1 for findings that you have not accepted (see --known), and 2 if the test can't pass
+    even without faults. It is 3 if a trial was "not reached" (its fault never happened) or "not confirmed"
+    (inconclusive). It is also 3 if fewer than --min-coverage of the trials were conclusive, or if one kind of
+    fault had no conclusive trial.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # lazy import: keeps --help fast
     from kube.cli.shake.process import ShakeCommandRunner  # noqa: PLC0415  # lazy import: keeps --help fast

@@ -31,16 +31,15 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--report",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The HTML file to write.  [default: SCENARIO.html in the current directory, or no file with -o json "
-    "or csv]",
+    help="The HTML report to write.  [default: ./SCENARIO.html, or none if --output is json or csv]",
 )
 @click.option("--real-time", is_flag=True, help="Run in real time instead of virtual time.")
 @click.option(
     "--scheduler-kubeconfig",
     "kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write a kubeconfig to this file, and leave the scheduling to a kube-scheduler that connects with "
-    "it. The scenario runs in real time, and begins once that scheduler has placed a pod.",
+    help="Write a kubeconfig to this file, and leave the scheduling to a kube-scheduler that uses it. The "
+    "scenario runs in real time, and begins once that scheduler has placed a pod.",
 )
 @click.option(
     "--survive",
@@ -69,8 +68,8 @@ from kube.cli.flags.options import build_log_level_option
 @click.option(
     "--save-dump",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write a dump for --from to this file, from the cluster of --kubeconfig or else kubectl's current "
-    "one. It has every kind that a simulation needs, but no Secrets. Placeholders replace environment "
+    help="Dump a cluster to this file, for --from. Without --kubeconfig, kubectl's current cluster is used. "
+    "The dump has every kind that a simulation needs, but no Secrets. Placeholders replace environment "
     "variables, commands and other inline values.",
 )
 @click.option("--context", help="The kubeconfig's context to use.")
@@ -84,8 +83,8 @@ from kube.cli.flags.options import build_log_level_option
     "--accept",
     metavar="REASON",
     multiple=True,
-    help="Give a verdict even if REASON prevented some checks, such as no-requests (pods without resource "
-    "requests). The output names the reasons. Can be repeated, or list several with commas.",
+    help="Give a verdict even if REASON prevented some checks. The output names the reasons, such as "
+    "no-requests (pods without resource requests). Can be repeated, or list several with commas.",
 )
 @click.option(
     "--output",
@@ -93,7 +92,7 @@ from kube.cli.flags.options import build_log_level_option
     type=click.Choice(["text", "json", "csv"]),
     default="text",
     show_default=True,
-    help="csv has a row for each pod.",
+    help="The output format. csv has one row per pod.",
 )
 @build_log_level_option("error")  # hide warnings, since the scenario's injected failures cause them
 def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
@@ -112,14 +111,16 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
     """Run a scenario on a simulated cluster, and report what happened to its pods.
 
     A simulated hour takes seconds. If you give several scenarios, they are compared. Ctrl-C stops the run
-    early and reports the results so far. The exit status is 1 if an expectation fails or a question's answer
-    is no, and 3 if something could not be checked.
+    early and reports the results so far.
 
     Without a scenario, --survive, --fit and --fewest-nodes each ask a question about your own cluster or a
     dump of it: kube simulate --from cluster.yaml --survive
 
-    A scenario can also start from such a dump, using its "from" field, or it can define the nodes and
-    workloads itself:
+    The exit status is 1 if a scenario's expectation fails or a question's answer is no, and 3 if something
+    could not be checked.
+
+    A scenario can start from a dump, named in its "from" field. It can also define its own nodes and
+    workloads:
 
     \b
       duration: 30m

@@ -33,7 +33,7 @@ _API_OPTIONS: Final = (
     click.option(
         "--client-cert-auth",
         is_flag=True,
-        help="Require client certificates. Needs --trusted-ca-file, which also requires them by itself.",
+        help="Require client certificates. Needs --trusted-ca-file, which already implies this option.",
     ),
     click.option(
         "--listen-metrics-urls",
@@ -51,7 +51,8 @@ _API_OPTIONS: Final = (
         "--auto-compaction-retention",
         default="0",
         show_default=True,
-        help="How much history to keep: a duration such as 1h, or a number of revisions in mode revision. 0 keeps all.",
+        help="How much history to keep: a duration such as 1h (periodic mode), or a number (revision mode). "
+        "0 keeps all.",
     ),
     click.option(
         "--quota-backend-bytes",

@@ -26,7 +26,7 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     "--listen-peer-urls",
     default=DEFAULT_PEER_URL,
     show_default=True,
-    help="The URLs at which this member accepts connections of the others.",
+    help="The URLs at which this member listens for other members.",
 )
 @click.option(
     "--initial-advertise-peer-urls",

@@ -38,8 +38,7 @@ def snapshot() -> None:
 @click.option(
     "--member",
     metavar="ID",
-    help="Read only this member in --data-dir, for example because others are damaged. Its subdirectory is "
-    "named member-ID.",
+    help="Read only the subdirectory member-ID of --data-dir, for example because other members are damaged.",
 )
 @click.option(
     "--salvage", is_flag=True, help="If the --member is damaged, save what was written before the damage."
@@ -69,8 +68,9 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
 ) -> None:
     """Write a backup of a running store, or of a data directory, to FILE.
 
-    If a majority of a store's members are permanently lost, save the data directory of each remaining member.
-    Compare the backups with kube store snapshot status, and restore the one with the highest revision.
+    If a majority of a store's members are permanently lost, run this command on each remaining member's data
+    directory. Compare the backups with kube store snapshot status, and restore the one with the highest
+    revision.
     """
     if file.exists() and not file.is_file():
         raise CommandError(f"{file} exists and is not a file: name another one")
@@ -175,13 +175,13 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
 @click.option(
     "--replicas",
     type=click.Choice(["1", "3", "5"]),
-    help="The number of members, all in this directory, for kube up and kube store serve.  [default: 1]",
+    help="The number of members in --data-dir. kube up or kube store serve runs them all.  [default: 1]",
 )
 @click.option("--name", default="default", show_default=True, help="This member's name in --initial-cluster.")
 @click.option(
     "--initial-cluster",
     default="",
-    help="All members of a store of several processes: NAME=URL,… The directory is created for the member --name.",
+    help="All members of a multi-process store (NAME=URL,…). Use --name to select the one to restore.",
 )
 @click.option(
     "--initial-cluster-token",
@@ -209,7 +209,8 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
     "--bump-revision",
     type=click.IntRange(min=0),
     default=0,
-    help="Add this number to the revision, so that it is higher than any that clients of the old store know. Needs --mark-compacted.",
+    help="Add this number to the revision, so that it exceeds every revision that clients have seen. Needs "
+    "--mark-compacted.",
 )
 @click.option(
     "--mark-compacted",

@@ -41,7 +41,7 @@ def token() -> None:
 )
 @click.option("--description", default="", help="What the token is for. kube token list shows it.")
 def create(name: str | None, kubeconfig: Path | None, ttl: float, description: str) -> None:
-    """Create a token, and print the command that joins a machine with it."""
+    """Create a token, and print a kube join command that uses it."""
     if ttl < 0:
         raise click.BadParameter("the TTL must not be negative", param_hint="--ttl")
     made = _run_with_client(

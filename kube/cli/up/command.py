@@ -69,7 +69,7 @@ GROUPS: Final = {
     show_default=True,
     callback=lambda _, __, text: _parse_node_counts(text),
     metavar="NUMBER",
-    help="The number of nodes. To mix runtimes, give a number for each: simulated=2,oci=1.",
+    help="The number of nodes. To mix values of --runtime, give a number for each: simulated=2,oci=1.",
 )
 @click.option(
     "--replicas",
@@ -90,15 +90,15 @@ GROUPS: Final = {
     "--data-dir",
     type=DATA_DIRECTORY,
     metavar="DIR",
-    help="Keep the data in this directory. With --store, it holds only the nodes and volumes.  [default: in "
+    help="Keep the data here. With --store, keep only the files of nodes and volumes here.  [default: in "
     "memory]",
 )
 @click.option(
     "--from",
     "original",
     type=click.Path(path_type=Path, exists=True),
-    help="Start from a kube snapshot file, or from a dump of a real cluster. A dump is a file, folder or "
-    ".tar.gz from kubectl get -A -o yaml, kubectl cluster-info dump or a Velero backup. --nodes adds "
+    help="Start from a file that kube snapshot wrote, or from a real cluster's dump (a file, folder or "
+    ".tar.gz). Dumps come from Velero, kubectl get -A -o yaml or kubectl cluster-info dump. --nodes adds "
     "more nodes.",
 )
 @click.option(
@@ -131,12 +131,10 @@ GROUPS: Final = {
     "--kubeconfig",
     "path",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The file to write.  [default: ~/.kube/kube-actors.yaml, or kube-actors-NAME.yaml there]",
+    help="Where to write the kubeconfig.  [default: in ~/.kube, as kube-actors.yaml or kube-actors-NAME.yaml]",
 )
 @click.option("--merge", is_flag=True, help="Add the cluster to ~/.kube/config as current context.")
-@click.option(
-    "--test-bench", is_flag=True, help="Let administrators inject faults and read the requests of clients."
-)
+@click.option("--test-bench", is_flag=True, help="Let administrators inject faults and read the request log.")
 @runtime_option
 @add_image_registry_options
 @controllers_option
@@ -152,9 +150,9 @@ GROUPS: Final = {
     "--publish",
     multiple=True,
     metavar="PORT:NODE_PORT",
-    help="Forward PORT on 127.0.0.1 to NODE_PORT, as in 8080:30080 or 5353:30053/udp. NODE_PORT is a port of "
-    "real nodes, or the nodePort of a Service whose pods run a --program. PORT 0 picks a free port. "
-    "8080:node-1:80 forwards to one node only. Can be repeated.",
+    help="Forward PORT on 127.0.0.1 to NODE_PORT, as in 8080:30080 or 5353:30053/udp. To reach only one "
+    "node, write 8080:node-1:80. PORT 0 picks a free port. Without real nodes, NODE_PORT must be the "
+    "nodePort of a Service whose pods run a --program. Can be repeated.",
 )
 @click.option(
     "--load-balancers",
@@ -168,8 +166,8 @@ GROUPS: Final = {
     "files",
     multiple=True,
     type=click.Path(allow_dash=True),
-    help="Apply this file, directory, URL, kustomization or Helm chart, or - for standard input, and print "
-    "the local addresses of its Services. Can be repeated.",
+    help="Apply this file, directory, URL, kustomization or Helm chart, and print its Services' local "
+    "addresses. Use - for standard input. Can be repeated.",
 )
 @click.option("--recursive", "-R", is_flag=True, help="Also apply the subdirectories of --filename.")
 @add_image_rule_options
@@ -200,15 +198,15 @@ GROUPS: Final = {
     callback=lambda _, __, text: _parse_feature_gates(text),
     metavar="NAME=true",
     default="",
-    help="Turn feature gates of the API server on or off, separated by commas.",
+    help="A comma-separated list of the API server's feature gates, each true or false.",
 )
 @click.option(
     "--runtime-config",
     callback=lambda _, __, text: _parse_runtime_config(text),
     metavar="VERSION=true",
     default="",
-    help="Turn API versions on or off, separated by commas. For example, scheduling.k8s.io/v1beta1=true "
-    "enables PodGroups (gang scheduling).",
+    help="A comma-separated list of API versions, each true or false. For example, "
+    "scheduling.k8s.io/v1beta1=true enables PodGroups (gang scheduling).",
 )
 @click.option(
     "--scheduler-config",
@@ -218,7 +216,7 @@ GROUPS: Final = {
 @click.option(
     "--service-cluster-ip-range",
     metavar="CIDR",
-    help="The IP range of Services. Only an in-memory cluster can change it. With simulated nodes, give "
+    help="The IP range of Services. Not allowed with --data-dir or --store. With simulated nodes, give "
     "IPV4,IPV6 for dual-stack.  [default: 10.96.0.0/12]",
 )
 @click.option(
