@@ -10,7 +10,7 @@ from kube.cli.main import kube
 
 HEAD = """# The command line
 
-This page is generated from the code. The command is installed as `kube`, and as `kube-actors`. Most users need only these:
+This page is generated from the code. The command is installed as `kube`, and as `kube-actors`. Most users need only these subcommands:
 
 | To | Run |
 |---|---|
@@ -18,7 +18,7 @@ This page is generated from the code. The command is installed as `kube`, and as
 | find out why a pod does not run | [`kube why`](#kube-why) |
 | replace envtest or kind | [`kube envtest`](#kube-envtest), [`kube kind`](#kube-kind) |
 | find an operator's bugs | [`kube shake`](#kube-shake) |
-| ask what would happen to a cluster | [`kube simulate`](#kube-simulate) |
+| ask what a failure or a change would do to a cluster | [`kube simulate`](#kube-simulate) |
 
 An option that several commands share is described once, and linked from the others. `kube help COMMAND` shows all of a command's options in a terminal.
 For completion with the Tab key, add a line to your shell's startup file:
