@@ -5,6 +5,7 @@ otherwise freeze the whole cluster.
 """
 
 import asyncio
+import os
 import sys
 from contextlib import suppress
 from functools import partial
@@ -67,14 +68,18 @@ class JqProcess:
             # Closing stdin fails if the subprocess left a request unread.
             with suppress(OSError), process:
                 process.kill()
-                # On Windows, a venv's python.exe is a launcher. Its child survives an early kill, but ends at EOF.
-                assert process.stdin is not None
-                process.stdin.close()
 
 
 def _start_subprocess() -> Popen[bytes]:
+    python, environment = sys.executable, None
+    if sys.platform == "win32" and sys.prefix != sys.base_prefix:
+        # A venv's python.exe is a launcher. If it is killed while it starts the interpreter, that process survives
+        # and keeps the pipes open. multiprocessing bypasses the launcher in the same way.
+        python = getattr(sys, "_base_executable", python)
+        environment = os.environ | {"__PYVENV_LAUNCHER__": sys.executable}
     return Popen(  # noqa: S603  # our own interpreter and program
-        (sys.executable, *_INTERPRETER_OPTIONS, "-c", _SUBPROCESS_SOURCE),
+        (python, *_INTERPRETER_OPTIONS, "-c", _SUBPROCESS_SOURCE),
+        env=environment,
         stdin=PIPE,
         stdout=PIPE,
         start_new_session=True,  # shield the subprocess from Ctrl-C

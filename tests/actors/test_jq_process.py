@@ -23,6 +23,18 @@ async def test_a_cancelled_query_leaves_no_result_for_the_next_one(tmp_path, mon
     await jq.aclose()
 
 
+async def test_a_query_can_be_cancelled_at_any_moment_of_the_subprocess_start():
+    jq = JqProcess()
+    for milliseconds in range(0, 80, 2):
+        query = asyncio.create_task(jq.evaluate("last(repeat(.))", b"1"))
+        await asyncio.sleep(milliseconds / 1000)  # the delay is the input of this test
+        query.cancel()
+        await asyncio.wait([query])
+        assert query.cancelled()
+    assert await jq.evaluate(".", b"2") == 2
+    await jq.aclose()
+
+
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["real time", "virtual time"])
 def test_an_endless_expression_is_aborted(runner, monkeypatch):
     monkeypatch.setattr(jq_process, "TIMEOUT", 0.3)
