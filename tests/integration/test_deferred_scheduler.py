@@ -65,6 +65,21 @@ async def explain(cluster):
     pod = Pod(spec=PodSpec(containers=(Container(name="a", image="a"),), scheduler_name="default-scheduler"))
     return type(await cluster.system.lookup("/scheduler").ask(explain(pod), timeout=30)).__name__
 
+async def flood(cluster):
+    may_import = threading.Event()
+    sys.addaudithook(lambda event, arguments: event == "import" and arguments[0] == "numpy" and may_import.wait())
+    spec = {"containers": [{"name": "a", "image": "a"}]}
+    is_throttled = []
+    for number in range(100):
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"p{number}"}, "spec": spec}
+        await cluster.client.create(pod)
+        is_throttled.append("scheduler" in cluster.system.backpressure.throttled_writes)
+    may_import.set()
+    await cluster.client.wait_for("pods", "p99", lambda pod: pod.spec.node_name)
+    await cluster.settled(0.1)
+    backlogs = [each for each in cluster.system.backpressure.get_throttle("pods").backlogs if each.stage == "scheduler"]
+    return {"at 50 pods": is_throttled[49], "at 100 pods": is_throttled[99], "afterwards": bool(backlogs)}
+
 async def main():
     async with Cluster(nodes=2, listen=("127.0.0.1", 0)) as cluster:
         await cluster.settled(0.05)
@@ -91,3 +106,11 @@ def test_a_client_sees_the_same_if_the_scheduler_is_imported_late(action):
     seen = observe(action, "deferred")
     assert seen["result"]
     assert seen == observe(action, "imported")
+
+
+def test_many_pods_that_wait_for_the_import_throttle_new_ones():
+    assert observe("flood", "deferred")["result"] == {
+        "at 50 pods": False,
+        "at 100 pods": True,
+        "afterwards": False,
+    }

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-from kube.actors.informer import InformerFactory
+from kube.actors.informer import InformerFactory, Tell
 from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -12,6 +12,7 @@ from kube.api.resources import ResourceTable
 from kube.api.types.apps_v1 import ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Node, Pod, ReplicationController, Service
 from kube.api.types.policy_v1 import PodDisruptionBudget
+from kube.base.concurrency.backpressure import POD_CREATIONS, Backlog, get_backpressure
 from kube.base.concurrency.offload import import_in_thread
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
@@ -20,6 +21,7 @@ from kube.scheduler.framework.metrics import register_preemption_attempts
 SCHEDULER_MODULE: Final = "kube.actors.scheduler.actor"
 SCHEDULER_MAILBOX: Final = MailboxSpec(capacity=8192)
 _RETRY_SECONDS: Final = 1.0
+_MAX_WAITING_PODS: Final = 64
 _KINDS: Final = (Service, ReplicationController, ReplicaSet, StatefulSet, PodDisruptionBudget, Node, Pod)
 """What the default profile watches from its start, so that the API server gets the same requests either way."""
 
@@ -47,19 +49,24 @@ class SchedulerActor(Actor[Any]):
 
     def on_start(self) -> None:
         context = self.context
+        self._backlog = Backlog(("pods", POD_CREATIONS), get_backpressure(), stage="scheduler")
         self._informers = InformerFactory(context, self._transport, self._resources, detector=self._detector)
         for kind in _KINDS:
             self._informers.informer(kind)
         # The scheduler replaces this handler with its own, and ignores messages that are not addressed to it.
-        self._informers.informer(Pod).add_handler(
-            context.path, lambda old, new: ((context.self_ref, ObjectChanged(self, Pod, old, new)),)
-        )
+        self._informers.informer(Pod).add_handler(context.path, self._on_pod_change)
         # These report an idle scheduler, until the real one replaces them.
         nodes = self._informers.lister(Node)
         register_preemption_attempts(context.metrics)
         SchedulerMetrics(context.metrics, None, lambda: CacheSize(0, len(nodes), 0))
 
+    def _on_pod_change(self, old: Pod | None, new: Pod | None) -> tuple[Tell]:
+        # Unthrottled, a burst of pods keeps the GIL from the importing thread, and none is scheduled until it ends.
+        self._backlog.report(len(self._informers.lister(Pod)) > _MAX_WAITING_PODS)
+        return ((self.context.self_ref, ObjectChanged(self, Pod, old, new)),)
+
     async def on_stop(self) -> None:
+        self._backlog.report(False)
         if self._scheduler is not None:
             await self._scheduler.on_stop()
 
@@ -89,4 +96,5 @@ class SchedulerActor(Actor[Any]):
             scheduler.context = self.context
             scheduler.on_start()
             self._scheduler = scheduler
+            self._backlog.report(False)
         return self._scheduler
