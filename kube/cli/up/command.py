@@ -45,7 +45,7 @@ _DEFAULT_REPLICAS: Final = 3
 GROUPS: Final = {
     "Common options": ("--filename", "--programs", "--nodes", "--port", "--name", "--detach", "--merge", "--kubeconfig", "--data-dir", "--dashboard"),
     "Running an application": ("--recursive", "--program*", "--require-programs", "--fit-machine", "--print-logs", "--host-image"),
-    "Nodes and pods": ("--runtime", "--simulation", "--dns-upstream"),
+    "Nodes and pods": ("--runtime", "--simulation", "--assume-success", "--dns-upstream"),
     "Reaching pods from this machine": ("--publish", "--load-balancers"),
     "Control plane": ("--host", "--controllers", "--test-bench", "--scheduler-config", "--kubernetes-version", "--feature-gates", "--runtime-config", "--*-admission-plugins", "--service-cluster-ip-range"),
     "Registries": ("--plain-http", "--registry-mirror"),
@@ -186,6 +186,11 @@ GROUPS: Final = {
     "simulation_file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A YAML file that says what simulated nodes and pods do. If it defines nodes, leave out --nodes.",
+)
+@click.option(
+    "--assume-success",
+    is_flag=True,
+    help="Let simulated containers of Jobs exit with 0 although their commands were not run.",
 )
 @click.option(
     "--encryption-provider-config",
@@ -353,7 +358,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
     from kube.base import logging  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
     from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # lazy import: keeps --help and usage errors fast
-    from kube.cli.up.simulated_successes import report_simulated_successes  # noqa: PLC0415  # likewise
 
     stream: Any = None
     if settings[
@@ -362,7 +366,6 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         stream = BackgroundStderr()
         click.get_current_context().call_on_close(stream.close)
     logging.configure(stream, log_level.upper())
-    click.get_current_context().with_resource(report_simulated_successes())
     run(
         run_cluster_until_stopped(
             settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard
