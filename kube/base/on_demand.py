@@ -4,7 +4,7 @@ Make an import lazy (here or inside a function) only if it is optional, platform
 list. A default cluster starts without these:
 
 - the libraries aiohttp, gRPC, protobuf, dnspython, rich, structlog and PyYAML, and ``kube.cel``
-- the scheduler and NumPy, until a pod needs them
+- the scheduler and NumPy, for a cluster that has no scheduler
 - opt-in features: data directory, configuration files, audit, tracing, programs, feature gates, test bench
 - real nodes and their network
 - custom resources, extension servers, OpenAPI
@@ -18,6 +18,8 @@ fast. Likewise, ``kube --help`` imports no command, and the resource table impor
 
 import sys
 from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +43,23 @@ else:
             if instance is None:
                 return self
             return instance.__dict__.setdefault(self._name, self._compute(instance))
+
+
+@cache
+def import_packages(names: tuple[str, ...]) -> None:
+    """Imports modules before another thread needs them. A package of ours includes all of its modules.
+
+    An import in a thread can make the host's own import of the same package fail, and a child that the host forks
+    meanwhile inherits a lock that is never released.
+    """
+    from pkgutil import iter_modules  # noqa: PLC0415  # lazy import: most clusters compute nothing in threads
+
+    for name in names:
+        # If an extra is not installed, or a module is for another platform, the feature that needs it says so.
+        with suppress(ImportError):
+            module = import_module(name)
+            if name.startswith("kube.") and hasattr(module, "__path__"):
+                import_packages(tuple(each.name for each in iter_modules(module.__path__, f"{name}.")))
 
 
 class LazyModule:

@@ -4,6 +4,7 @@ uvloop raises RuntimeError for a connection that the peer has reset, where async
 """
 
 import asyncio
+import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 from asyncio import StreamWriter
 from typing import Any
 

@@ -15,7 +15,7 @@ from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import LoggedRequest
 from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClock
-from kube.base.concurrency.offload import has_pending_imports, has_pending_thread_calls
+from kube.base.concurrency.offload import has_pending_thread_calls
 from kube.base.durations import Span, parse_positive_duration
 from kube.cluster.config import RUNTIMES, ClusterConfig
 
@@ -118,7 +118,7 @@ class _ClusterIdleDetector:
         """Returns whether a thread, webhook or metric function is still running. The clock must not jump
         meanwhile, or the call would appear to take minutes.
         """
-        if has_pending_thread_calls(self._loop) or has_pending_imports(self._loop):
+        if has_pending_thread_calls(self._loop):
             return True
         if (instance := self._loopback.instance) is None:
             return False

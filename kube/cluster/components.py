@@ -1,6 +1,5 @@
 """The scheduler and the controller manager of a cluster, with or without leader election."""
 
-import sys
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from pathlib import Path
@@ -13,7 +12,6 @@ from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, con
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler import deferred
 from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, build_component_user_info
@@ -31,8 +29,6 @@ from kube.controllers.names import TRUST_BUNDLE_PUBLISHER
 from kube.kubelet.config import AlwaysHealthyNodeConfig
 
 if TYPE_CHECKING:
-    from kube.actors.informer import InformerFactory
-    from kube.actors.scheduler.actor import SchedulerActor
     from kube.autoscaler.provider import CloudProvider
     from kube.controllers.kwok.controller import SimulatedMachines
     from kube.controllers.nodelifecycle.roster import SkippedRenewals
@@ -116,23 +112,12 @@ class ClusterComponents:
         await system.stop_actor(self._running.pop(name))
 
     def _create_scheduler(self, transport: Transport) -> Actor[Any]:
-        if not is_scheduler_deferred(self._config):
-            return self._create_loaded_scheduler(transport, None)
-        resources = stored_resources_table(self._api.features)
-        create = partial(self._create_loaded_scheduler, transport)
-        return deferred.SchedulerActor(transport, resources, self.detector, create)
-
-    def _create_loaded_scheduler(
-        self, transport: Transport, informers: "InformerFactory | None"
-    ) -> "SchedulerActor":
         from kube.actors.scheduler.actor import SchedulerActor  # noqa: PLC0415  # lazy import: a cluster without a scheduler needs no NumPy
 
         found = self._scheduler_configuration
         options = {} if found is None else found.to_scheduler_kwargs()
         resources = stored_resources_table(self._api.features)
-        return SchedulerActor(
-            transport, resources=resources, detector=self.detector, informers=informers, **options
-        )
+        return SchedulerActor(transport, resources=resources, detector=self.detector, **options)
 
     def _create_controller_manager(self, clock: Clock, transport: Transport) -> ControllerManager:
         config, ca = self._config, self._api.authority
@@ -185,20 +170,6 @@ def _create_service_controller(environment: Environment) -> ManagedController:
     from kube.controllers.service import ServiceController  # noqa: PLC0415  # lazy import: few Services are load balancers
 
     return ServiceController(environment)
-
-
-def is_scheduler_deferred(config: ClusterConfig) -> bool:
-    """Returns whether the scheduler is imported only when it is needed.
-
-    A run with a seed or its own clock must not depend on what the process has imported, a trace must follow
-    the first pod too, and a named cluster has a dashboard that shows the scheduler's queue.
-    """
-    settings = (config.seed, config.clock, config.tracing, config.name, config.scheduler_config)
-    return (
-        deferred.SCHEDULER_MODULE not in sys.modules
-        and all(each is None for each in settings)
-        and not config.scheduler_plugins
-    )
 
 
 def load_scheduler_configuration(config: ClusterConfig) -> "SchedulerConfiguration | None":

@@ -3,11 +3,14 @@
 import asyncio
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-from kube.base.clock import Clock, LoopClock, get_underlying_clock
+from kube.base.clock import Clock, LoopClock, StallTolerantClock, get_underlying_clock
+from kube.base.concurrency.backpressure import BACKPRESSURE
 from kube.base.logging import WARNING_LISTENERS, Advice
 from kube.health.ledger import (
     DEADLINE_SECONDS,
@@ -22,6 +25,7 @@ from kube.health.locations import describe_error
 
 _MAX_REMEMBERED: Final = 50
 _MAX_SHOWN_NOTES: Final = 5
+_CLUSTER_CLOCK: Final[ContextVar[Clock | None]] = ContextVar("kube_cluster_clock", default=None)
 
 
 class PastEvent(NamedTuple):
@@ -58,7 +62,7 @@ class Evidence:
 
     def record_warning(self, event: str, fields: Mapping[str, Any]) -> None:
         """Any thread may call this."""
-        if _find_running_loop() not in (None, self.loop):
+        if self not in _find_evidence(None):
             return
         name, _, rest = event.partition("\n")
         error = sys.exception() if fields.get("exc_info") is True else fields.get("exc_info")
@@ -138,7 +142,7 @@ class LastCall:
 
 def read_time(part: CheckedPart) -> float:
     """Returns the monotonic time of the part's cluster, whose clock a test can advance."""
-    return next((each.clock.monotonic() for each in _find_evidence(None) if part in each.parts), 0.0)
+    return next((each.clock.monotonic() for each in _list_evidence() if part in each.parts), 0.0)
 
 
 def register_part(part: CheckedPart, clock: Clock | None) -> None:
@@ -148,7 +152,7 @@ def register_part(part: CheckedPart, clock: Clock | None) -> None:
 
 
 def unregister_part(part: CheckedPart) -> None:
-    for evidence in _find_evidence(None):
+    for evidence in _list_evidence():
         evidence.parts.pop(part, None)
 
 
@@ -169,11 +173,37 @@ def record_traceback(namespace: str, pod: str, text: str) -> None:
         _remember_event(evidence.tracebacks, f"{namespace}/{pod}", traceback, evidence.clock.monotonic())
 
 
-def _find_evidence(clock: Clock | None) -> list[Evidence]:
-    """A cluster's components and in-process clients share its clock. Other parts count for all clusters of the loop."""
+def _list_evidence() -> list[Evidence]:
+    """Returns that of each cluster on the running loop. In a worker thread, it returns that of all clusters."""
     loop = _find_running_loop()
-    found = [each for each in tuple(WARNING_LISTENERS) if isinstance(each, Evidence) and each.loop is loop]
-    return [each for each in found if each.clock is clock] or found
+    return [
+        each for each in tuple(WARNING_LISTENERS) if isinstance(each, Evidence) and loop in (None, each.loop)
+    ]
+
+
+def _find_evidence(clock: Clock | None) -> list[Evidence]:
+    """A cluster's components and in-process clients share its clock. Other code counts only for a lone cluster."""
+    found = _list_evidence()
+    if (clock := _find_cluster_clock(clock)) is not None:
+        return [each for each in found if each.clock is clock]
+    return found if len(found) == 1 else []
+
+
+def _find_cluster_clock(given: Clock | None) -> Clock | None:
+    """Returns the clock of the cluster for which the running code works, or None if it belongs to no cluster."""
+    backpressure = BACKPRESSURE.get()
+    candidates = given, backpressure and backpressure.clock, _CLUSTER_CLOCK.get()
+    return next((each for each in candidates if isinstance(each, StallTolerantClock)), None)
+
+
+@contextmanager
+def attribute_findings(clock: StallTolerantClock | None) -> Iterator[None]:
+    """Keeps the warnings of the block, and of the tasks that it starts, out of the health of other clusters."""
+    token = _CLUSTER_CLOCK.set(clock)
+    try:
+        yield
+    finally:
+        _CLUSTER_CLOCK.reset(token)
 
 
 def _find_running_loop() -> asyncio.AbstractEventLoop | None:

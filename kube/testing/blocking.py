@@ -3,12 +3,16 @@
 import asyncio
 import inspect
 import os
+import sys
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
-from concurrent.futures import CancelledError
+from concurrent.futures import CancelledError, Future
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
 from functools import partial, wraps
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self
+
+from kube.base.unpatched import time
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
@@ -29,6 +33,25 @@ _CONSTANT_ATTRIBUTES: Final = frozenset(
     {"config", "etcd_address", "kubernetes_version", "namespace", "published", "url"}
 )
 """The attributes that a forked child can still read."""
+
+
+class _LoopWithRealTime(asyncio.ProactorEventLoop if sys.platform == "win32" else asyncio.SelectorEventLoop):  # type: ignore[misc]
+    """Its timers fire even while a test has frozen or mocked ``time.monotonic``."""
+
+    time = staticmethod(time.monotonic)
+
+
+def _start_thread(run: Callable[[], None]) -> Callable[[], object]:
+    """Returns a function that waits for the thread's end."""
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey is not None and monkey.is_module_patched("threading"):
+        # A Thread is then a greenlet, and asyncio would take our loop for that of the host's own thread.
+        pool = import_module("gevent.threadpool").ThreadPool(1)
+        pool.spawn(run)
+        return lambda: (pool.join(), pool.kill())
+    thread = threading.Thread(target=run, name="kube cluster", daemon=True)
+    thread.start()
+    return thread.join
 
 
 class LoopThread:
@@ -61,14 +84,21 @@ class LoopThread:
     @contextmanager
     def run_in_background(self) -> Iterator[None]:
         """Runs the loop. On exit, the remaining tasks are cancelled, so that no caller waits forever."""
-        loop, ending = asyncio.new_event_loop(), asyncio.Event()
+        started = Future[asyncio.AbstractEventLoop]()
+        ending = asyncio.Event()
 
         def run_loop_until_stopped() -> None:
+            try:
+                loop = _LoopWithRealTime()
+            except OSError as error:
+                started.set_exception(error)
+                return
+            started.set_result(loop)
             with asyncio.Runner(loop_factory=lambda: loop) as runner:
                 runner.run(ending.wait())
 
-        self._thread = threading.Thread(target=run_loop_until_stopped, name="kube cluster", daemon=True)
-        self._thread.start()
+        join = _start_thread(run_loop_until_stopped)
+        loop = started.result()
         self._loop, self._pid = loop, os.getpid()
         try:
             yield
@@ -77,7 +107,7 @@ class LoopThread:
                 with self._lock:
                     self._loop = self._pid = None
                 loop.call_soon_threadsafe(ending.set)
-                self._thread.join()
+                join()
 
     def call(self, function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
         """Calls a function on the loop and blocks until it returns. An awaitable result is awaited on the loop."""
@@ -92,7 +122,7 @@ class LoopThread:
                 return None, error
 
         self.check_process()
-        if self._loop is not None and threading.current_thread() is self._thread:
+        if self._loop is not None and asyncio._get_running_loop() is self._loop:  # noqa: SLF001  # None outside a loop
             raise RuntimeError(
                 "a blocking method was called on the cluster's own thread, where it would wait forever. "
                 "A predicate of wait_for runs there: let it look only at its argument"

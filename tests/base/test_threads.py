@@ -14,12 +14,18 @@ SOURCE = Path(kube.__file__).parent
 OFFLOADED = ("api", "apimachinery", "apiserver", "cel", "controllers", "dashboard", "scheduler", "why")
 """The packages whose code ``offload`` runs."""
 PREPARES_TYPES = {"decode", "convert", "Decoder"}
-STARTS_THREADS = {"to_thread", "run_in_thread", "run_in_executor", "Thread", "ThreadPoolExecutor"}
+STARTS_THREADS = {
+    "to_thread",
+    "run_in_thread",
+    "compute_in_thread",
+    "run_in_executor",
+    "Thread",
+    "ThreadPoolExecutor",
+}
 OWN_THREADS = {
     "apiserver/aggregator/documents.py": "converts an extension server's OpenAPI document",
     "apiserver/endpoints/body.py": "parses long YAML",
     "apiserver/endpoints/openapi.py": "generates the OpenAPI documents",
-    "apiserver/webhook/client.py": "imports aiohttp",
     "apiserver/webhook/tls.py": "reads the host's certificates",
 }
 """The exceptions. Their work is always long, so they don't try it on the loop first."""

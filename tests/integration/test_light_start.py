@@ -15,7 +15,7 @@ asyncio.run(main())
 """
 
 PARTS = (
-    *("aiohttp", "google.protobuf", "grpc", "numpy", "structlog", "yaml"),
+    *("aiohttp", "google.protobuf", "grpc", "structlog", "yaml"),
     *(
         "kube.api.apiextensions.served_resources",
         "kube.api.openapi.documents",
@@ -41,7 +41,6 @@ PARTS = (
         "kube.cri.programs.runner",
         "kube.dashboard",
         "kube.scenarios",
-        "kube.scheduler.scheduler",
         "kube.simulation",
         "kube.tracing.tracer",
         "kube.why.answer",
@@ -74,30 +73,3 @@ def test_the_log_of_kube_up_does_not_import_rich() -> None:
     modules = done.stdout.split()
     assert "structlog" in modules
     assert [name for name in modules if name.partition(".")[0] in ("attr", "pygments", "rich")] == []
-
-
-IMPORTS_ON_THE_LOOP = """
-import asyncio, sys, threading
-from kube import Cluster
-
-def report(event, arguments):
-    if event == "import" and threading.current_thread() is threading.main_thread():
-        print(arguments[0])
-
-async def main():
-    cluster = Cluster(manifests="{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
-    sys.addaudithook(report)
-    async with cluster:
-        assert threading.active_count() == 1
-
-asyncio.run(main())
-"""
-
-
-def test_the_first_start_does_its_large_imports_outside_of_the_event_loop() -> None:
-    done = subprocess.run(
-        [sys.executable, "-c", IMPORTS_ON_THE_LOOP], capture_output=True, text=True, check=True
-    )
-    modules = done.stdout.split()
-    assert {"numpy", "yaml", "kube.scheduler.scheduler"}.isdisjoint(modules)
-    assert len(modules) < 40

@@ -5,7 +5,6 @@ pods are scheduled again.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from functools import partial
 from socket import gethostname
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,9 +15,9 @@ from kube.actors.object_changes import ObjectChanged
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import MailboxFullError
+from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingCycleRunner
-from kube.actors.scheduler.deferred import SCHEDULER_MAILBOX
-from kube.actors.scheduler.metrics import CacheSize, SchedulerMetrics
+from kube.actors.scheduler.metrics import SchedulerMetrics
 from kube.actors.scheduler.writes import SchedulerWriter
 from kube.api.resources import ResourceTable
 from kube.api.types.core_v1 import Node, Pod
@@ -44,7 +43,6 @@ from kube.scheduler.instructions import (
     Decision,
     SchedulingFailureReport,
 )
-from kube.scheduler.nominations import is_nomination_placeholder
 from kube.scheduler.plugins.registry import IN_TREE_PLUGINS
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
@@ -97,7 +95,7 @@ _ALWAYS_DELIVERED_KINDS: Final = frozenset({"Node", "Pod"})
 class SchedulerActor(Actor[Message]):
     """Schedules pods for all profiles."""
 
-    mailbox = SCHEDULER_MAILBOX
+    mailbox = MailboxSpec(capacity=8192)
     refusals = (Exception,)
 
     def __init__(
@@ -110,12 +108,10 @@ class SchedulerActor(Actor[Message]):
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         resources: ResourceTable | None = None,
         detector: MutationDetector | None = None,
-        informers: InformerFactory | None = None,
     ) -> None:
         """``backoff`` is the initial and maximum retry delay for a pod, in seconds. ``resources`` are the
-        resources that the API serves, by default the built-in ones. ``informers`` may be running already.
+        resources that the API serves, by default the built-in ones.
         """
-        self._given_informers = informers
         self._transport = transport
         self._resources = resources
         self._profiles = profiles
@@ -143,9 +139,7 @@ class SchedulerActor(Actor[Message]):
         context = self.context
         self._backlog = Backlog(("pods", POD_CREATIONS), stage="scheduler")
         client = TypedClient(self._transport, resources=self._resources)
-        self.informers = self._given_informers or InformerFactory(
-            context, self._transport, client.resources, detector=self._detector
-        )
+        self.informers = InformerFactory(context, self._transport, client.resources, detector=self._detector)
         self.core = Scheduler(
             context.rng,
             profiles=self._profiles,
@@ -172,7 +166,7 @@ class SchedulerActor(Actor[Message]):
             name: self._broadcaster.recorder(name, gethostname(), actions=EVENT_ACTIONS_BY_REASON)
             for name in self.core.cycles
         }
-        self._metrics = SchedulerMetrics(context.metrics, self.core.queue, partial(_measure_cache, self.core))
+        self._metrics = SchedulerMetrics(context.metrics, self.core)
         self._writes = SchedulerWriter(
             context,
             client,
@@ -413,8 +407,3 @@ class SchedulerActor(Actor[Message]):
                     self.context.log.warning("write failed", error=str(error))
 
         self.context.tasks.start(run(), name="write")
-
-
-def _measure_cache(core: Scheduler) -> CacheSize:
-    pods = [each for each in core.cache if not is_nomination_placeholder(each.pod)]
-    return CacheSize(sum(each.assumed for each in pods), core.cache.columns.count, len(pods))

@@ -1,17 +1,15 @@
 """The scheduler's metrics, named as in kube-scheduler. Plugins register their own metrics through
-``FrameworkHandle.metrics``. This module must not import NumPy, because ``deferred`` uses it.
+``FrameworkHandle.metrics``.
 """
 
 from collections import Counter as Tally
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final
 
 from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Histogram, Metrics
+from kube.scheduler.framework.status import Code
+from kube.scheduler.nominations import is_nomination_placeholder
 from kube.scheduler.queue.queued_pod import QueuedPod, SubQueueName
-
-if TYPE_CHECKING:
-    from kube.scheduler.framework.status import Code
-    from kube.scheduler.queue.scheduling_queue import SchedulingQueue
+from kube.scheduler.scheduler import Scheduler
 
 _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
 """kube-scheduler's histogram buckets for attempt latency: 1 ms to 16 s."""
@@ -22,18 +20,9 @@ _MAX_ATTEMPTS_LABEL: Final = 15
 """The largest value of the ``attempts`` metric label. Higher counts are grouped with it."""
 
 
-class CacheSize(NamedTuple):
-    assumed_pods: int
-    nodes: int
-    pods: int
-
-
 class SchedulerMetrics:
-    def __init__(
-        self, metrics: Metrics, queue: "SchedulingQueue | None", measure_cache: Callable[[], CacheSize]
-    ) -> None:
-        """``queue`` is None for a scheduler that has not seen a pod yet."""
-        self._queue = queue
+    def __init__(self, metrics: Metrics, core: Scheduler) -> None:
+        self._core, queue = core, core.queue
         self._durations = durations = metrics.histogram(
             "scheduler_scheduling_attempt_duration_seconds",
             "Scheduling attempt latency in seconds, the binding included.",
@@ -93,20 +82,20 @@ class SchedulerMetrics:
         metrics.register_callback(
             "scheduler_pending_pods",
             "Pending pods, by queue.",
-            lambda: [((part.value,), 0 if queue is None else queue.counts[part]) for part in parts],
+            lambda: [((part.value,), queue.counts[part]) for part in parts],
             labels=("queue",),
         )
         metrics.register_callback(
             "scheduler_queue_incoming_pods_total",
             "Pods added to a scheduling queue, by queue and event.",
-            lambda: [] if queue is None else list(queue.incoming.items()),
+            lambda: list(queue.incoming.items()),
             labels=("queue", "event"),
             kind="counter",
         )
         metrics.register_callback(
             "scheduler_cache_size",
             "Nodes, pods and assumed pods in the scheduler's cache.",
-            lambda: [((name,), size) for name, size in measure_cache()._asdict().items()],
+            self._read_cache_size_samples,
             labels=("type",),
         )
         metrics.register_callback(
@@ -116,10 +105,17 @@ class SchedulerMetrics:
             labels=("plugin", "profile"),
         )
 
+    def _read_cache_size_samples(self) -> list[tuple[tuple[str], float]]:
+        cache = self._core.cache
+        pods = [each for each in cache if not is_nomination_placeholder(each.pod)]
+        assumed = sum(each.assumed for each in pods)
+        sizes = {"assumed_pods": assumed, "nodes": cache.columns.count, "pods": len(pods)}
+        return [((name,), size) for name, size in sizes.items()]
+
     def _count_unschedulable_pods(self) -> dict[tuple[str, str], int]:
         return Tally(
             (plugin, queued.pod.spec.scheduler_name)
-            for queued in self._queue or ()
+            for queued in self._core.queue
             if queued.place in (SubQueueName.UNSCHEDULABLE, SubQueueName.GATED)
             for plugin in queued.rejectors
         )
@@ -134,7 +130,7 @@ class SchedulerMetrics:
         if queued.was_flushed:
             self._after_flush.inc()
 
-    def record_permit_wait_duration(self, result: "Code", seconds: float) -> None:
+    def record_permit_wait_duration(self, result: Code, seconds: float) -> None:
         self._permits.get_or_create_series(result.name.title().replace("_", "")).observe(seconds)
 
     def observe_preemption(self, result: str, seconds: float) -> None:

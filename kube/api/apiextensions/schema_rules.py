@@ -15,7 +15,6 @@ from kube.api.apiextensions.structural import validate_structural
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import NO_RAW
-from kube.base.concurrency.cost import import_off_loop
 
 _EMPTY: Final = JSONSchemaProps()
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
@@ -71,7 +70,6 @@ def validate_schema(
     faulty: set[int] = set()
     _validate_subschema(schema, field, faulty, _ROOT_POSITION)
     if ruled := _find_schemas_with_rules(schema):
-        import_off_loop("kube.api.apiextensions.rule_definitions")
         from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # lazy import: importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)

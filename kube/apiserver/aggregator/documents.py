@@ -17,6 +17,7 @@ from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.http.messages import HttpResponse, text_response
 from kube.apiserver.webhook.errors import OutgoingRequestError
+from kube.base.concurrency.offload import compute_in_thread
 
 if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
@@ -82,7 +83,7 @@ class _ExtensionOpenAPIDocuments:
     async def fetch_v3(self, target: str) -> HttpResponse:
         """Fetches the OpenAPI v3 document at `target`. For servers without v3, converts their v2 document."""
         if not self._has_v3 and self._v2 is not None:
-            return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
+            return HttpResponse(200, await compute_in_thread(self._v2.as_v3))
         try:
             response = await self.server.send_request("GET", target, _OPENAPI_READER_USER, limit=MAX_BYTES)
         except OutgoingRequestError as error:

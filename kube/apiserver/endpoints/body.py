@@ -5,6 +5,7 @@ and KEP-2885 for unknown and repeated fields.
 """
 
 import asyncio
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -32,7 +33,7 @@ from kube.apiserver.registry.errors import (
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.base.concurrency.cost import charge_loop_work_budget
-from kube.base.concurrency.offload import offload
+from kube.base.concurrency.offload import compute_in_thread, offload
 from kube.client.interface import Patch
 
 MAX_YAML_BYTES_ON_LOOP: Final = 4 * 1024
@@ -121,7 +122,7 @@ class BodyReader:
             return Patch(type=kind, data=data)
         try:
             async with self._long_yaml:
-                data, repeated = await asyncio.to_thread(convert_apply_body_to_json, data)
+                data, repeated = await compute_in_thread(partial(convert_apply_body_to_json, data))
         except YamlError as error:
             raise patch_decode_error(error) from None
         return Patch(type=kind, data=data, repeated=repeated)
@@ -144,8 +145,8 @@ class BodyReader:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
                 async with self._long_yaml:
-                    data = await asyncio.to_thread(
-                        yaml_to_json, data, repeated, max_values=max_json_values_for_update(stored)
+                    data = await compute_in_thread(
+                        partial(yaml_to_json, data, repeated, max_values=max_json_values_for_update(stored))
                     )
         except serializer.DecodeError as error:
             raise serializer.unrecognized_body_error(kind, error, data) from None

@@ -20,6 +20,7 @@ from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.apimachinery.errors import not_acceptable
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, first_query_value
+from kube.base.concurrency.offload import compute_in_thread
 
 V3_PREFIX: Final = "/openapi/v3"
 _V2_TYPES: Final = (JSON, V2_PROTOBUF_ACCEPTED, V2_PROTOBUF)
@@ -69,7 +70,7 @@ class OpenAPIHandler:
         is_json = _negotiate_media_type(request.header("Accept"), _V2_TYPES) == JSON
         async with self._making_v2:
             others = await self._extensions.fetch_v2()
-            document = await asyncio.to_thread(
+            document = await compute_in_thread(
                 self._documents.make_v2_document_builder("json" if is_json else "protobuf", others)
             )
         return _response_with_etag(request, document, JSON if is_json else V2_PROTOBUF)
@@ -83,7 +84,7 @@ class OpenAPIHandler:
         self, request: HttpRequest, make: Callable[[], EncodedOpenAPIDocument]
     ) -> HttpResponse:
         async with self._making_v3:
-            document = await asyncio.to_thread(make)
+            document = await compute_in_thread(make)
         asked = first_query_value(request.query, "hash")
         if asked and asked != document.etag:
             where = f"{request.path}?hash={document.etag}"

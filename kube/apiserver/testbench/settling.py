@@ -7,7 +7,6 @@ from typing import Final
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.interception import ApiRequestInterceptor
 from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest
-from kube.base.concurrency.offload import has_pending_imports
 from kube.base.durations import Span, parse_positive_duration
 
 _MAX_REPORTED_WRITES: Final = 10
@@ -41,8 +40,6 @@ async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: 
                     f"the cluster has not settled within {limit:g} s. These writes keep arriving:{lines}"
                 )
             await asyncio.sleep(min(left, max(begin + limit - now(), 1e-3)))
-            if has_pending_imports(asyncio.get_running_loop()):  # the first pod waits for the scheduler
-                last = now()
     finally:
         interceptor.listeners.remove(record_write)
 

@@ -30,7 +30,6 @@ from kube.apiserver.webhook.target import (
     filter_forwarded_headers,
 )
 from kube.apiserver.webhook.tls import TlsContextCache
-from kube.base.concurrency.offload import run_in_thread
 from kube.base.metrics import Metrics
 from kube.base.streams import open_connection
 from kube.client.http.metrics import RestMetrics
@@ -107,7 +106,7 @@ class WebhookClient:
             with self._track_and_wrap_errors(target, method, path):
                 async with asyncio.timeout(seconds):
                     return await self._call_in_process(host, f"/{route}", body)
-        await self._import_transport()
+        self._import_transport()
         with self._track_and_wrap_errors(target, method, path):
             async with (
                 asyncio.timeout(seconds),
@@ -126,7 +125,7 @@ class WebhookClient:
         if not replicas:
             raise OutgoingRequestError(
                 f"the Operator {host.removesuffix(DOMAIN)} is not running in the cluster's process: "
-                "start it, or remove this webhook"
+                "start it, or delete the webhook configurations of that name"
             )
         status, response = await replicas[-1](path, body)
         if status != 200:
@@ -140,7 +139,7 @@ class WebhookClient:
 
         Raises OutgoingRequestError if the request fails.
         """
-        await self._import_transport()
+        self._import_transport()
         with self._track_and_wrap_errors(target, method, path):
             return await self._send(target, method, path, headers, body)
 
@@ -149,7 +148,7 @@ class WebhookClient:
 
         Raises OutgoingRequestError if the connection fails.
         """
-        await self._import_transport()
+        self._import_transport()
         with self._track_and_wrap_errors(target, "GET", ""):
             url, _, name = await self._resolve_target(target)
             parts = urlsplit(url)
@@ -170,10 +169,9 @@ class WebhookClient:
         if transport is not None:
             await transport.aclose()
 
-    async def _import_transport(self) -> None:
-        if self._library is None:
-            # Import in a thread, because the import takes 0.2 s and would block the event loop.
-            self._library = await run_in_thread(lambda: import_module("kube.apiserver.webhook.transport"))
+    def _import_transport(self) -> None:
+        """Most clusters call no other server, and aiohttp is slow to import."""
+        self._library = self._library or import_module("kube.apiserver.webhook.transport")
 
     async def _send_with_redirects(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes

@@ -44,7 +44,9 @@ MAX_PENDING_COSTLY_WRITES: Final = 32
 class Backpressure:
     """The throttles of one cluster."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: object = None) -> None:
+        self.clock = clock
+        """Identifies the cluster, because its components and the operators of its in-process clients share it."""
         self.writes = WriteCounter()
         self.throttled_writes: dict[Stage, tuple[int, str]] = {}
         """How many of the clients' writes each stage's backlogs have delayed, and the resource of the last one."""

@@ -7,7 +7,6 @@ the computation is aborted and rerun in a thread (see `kube.base.concurrency.off
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from heapq import merge
-from importlib import import_module
 from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
@@ -39,8 +38,6 @@ class EventLoopWorkBudget:
             raise TooSlowForLoopError
 
 
-_LOADED: Final[set[str]] = set()
-
 ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
 """The budget that limits how long the current task may compute on the event loop. A task gets its
 budget when it first calls ``offload``. Worker threads have no budget.
@@ -70,15 +67,6 @@ def charge_loop_work_budget(units: int) -> None:
     found = ON_LOOP.get()
     if found is not None:
         found.spend(units)
-
-
-def import_off_loop(module: str) -> None:
-    """Imports a large module without blocking the event loop. Call this only inside ``offload``."""
-    if module not in _LOADED:
-        # On the event loop, this raises TooSlowForLoopError. `offload` then reruns its function in a thread.
-        charge_loop_work_budget(LOOP_BUDGET)
-        import_module(module)
-        _LOADED.add(module)
 
 
 _SORT_CHUNK_SIZE: Final = items_per_time_slice(0.4)

@@ -5,14 +5,9 @@ a thread. It must therefore have no side effects, and the objects that it reads 
 """
 
 import asyncio
-import sys
-import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
-from importlib import import_module
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
@@ -26,12 +21,24 @@ from kube.base.concurrency.cost import (
     EventLoopWorkBudget,
     TooSlowForLoopError,
 )
+from kube.base.on_demand import import_packages
+from kube.base.unpatched import time
 
 T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
 """The cost up to which a computation counts as part of its caller's unit of work, and does not yield."""
+_COMPUTING_PACKAGES: Final = (
+    "kube.api",
+    "kube.apimachinery",
+    "kube.apiserver.admission.authorization",
+    "kube.apiserver.registry.sharding",
+    "kube.apiserver.storage.upstream_values",
+    "kube.client.documents",
+    "difflib",
+    "re2",
+)
 _GIL_HANDOFF_INTERVAL_SECONDS: Final = 0.002
 _GIL_HANDOFF_SECONDS: Final = 0.00005
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
@@ -40,7 +47,6 @@ compete with the loop for the GIL.
 """
 _PENDING_THREAD_CALLS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `run_in_thread` calls per loop."""
-_PENDING_IMPORTS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 
 
 async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
@@ -65,7 +71,7 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
     async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()
         elsewhere.run(ON_LOOP.set, None)
-        return await run_in_thread(partial(elsewhere.run, check, *values))
+        return await compute_in_thread(partial(elsewhere.run, check, *values))
 
 
 class _GilHandoff:
@@ -108,8 +114,8 @@ async def wait_for_thread(result: asyncio.Future[T]) -> T:
 async def run_in_thread(work: Callable[[], T]) -> T:
     """Runs blocking work in a thread and returns its result.
 
-    An event loop with simulated time has no thread pool, so there the work runs directly and takes no
-    simulated time.
+    The work must import nothing: `import_packages` says why. An event loop with simulated time has no
+    thread pool, so there the work runs directly and takes no simulated time.
     """
     loop = asyncio.get_running_loop()
     try:
@@ -126,28 +132,10 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         _PENDING_THREAD_CALLS[loop] -= 1
 
 
-def _is_imported(name: str) -> bool:
-    """A module is in ``sys.modules`` while another thread still runs it, and an import would then block."""
-    module = sys.modules.get(name)
-    return module is not None and not getattr(module.__spec__, "_initializing", False)
-
-
-async def import_in_thread(*modules: str) -> None:
-    """Imports large modules without blocking the event loop. The thread ends with this call."""
-    if missing := [name for name in modules if not _is_imported(name)]:
-        loop = asyncio.get_running_loop()
-        _PENDING_IMPORTS[loop] = _PENDING_IMPORTS.get(loop, 0) + 1
-        try:
-            # A virtual-time loop has no threads.
-            with ThreadPoolExecutor(1) as thread, suppress(NotImplementedError):
-                await wait_for_thread(loop.run_in_executor(thread, lambda: list(map(import_module, missing))))
-        finally:
-            _PENDING_IMPORTS[loop] -= 1
-
-
-def has_pending_imports(loop: asyncio.AbstractEventLoop) -> bool:
-    """Returns whether any task of this loop is waiting for `import_in_thread`."""
-    return bool(_PENDING_IMPORTS.get(loop))
+async def compute_in_thread(work: Callable[[], T]) -> T:
+    """Like `run_in_thread`, for work on API objects. What that imports on demand is first imported here."""
+    import_packages(_COMPUTING_PACKAGES)
+    return await run_in_thread(work)
 
 
 def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:

@@ -1,6 +1,7 @@
 """Pools of HTTP connections, direct or through a proxy. This module is slow to import, because aiohttp takes 0.2 s."""
 
 import asyncio
+import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 import selectors
 import socket
 import ssl

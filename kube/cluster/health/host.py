@@ -12,6 +12,7 @@ from typing import Final, cast
 
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.on_demand import import_packages
 from kube.base.process import descriptors
 from kube.base.process.machine_size import get_machine_memory
 from kube.base.process.usage import read_resident_bytes
@@ -41,6 +42,7 @@ class HostChecker:
         event_loop = ledger.open_entry("host", "event loop")
         if self._pending is None or self._pending.done():
             self._has_thread = False
+            import_packages(("psutil", "resource"))
             self._pending = self._tasks.start(run_in_thread(self._check_resources), name="host")
             self._pending_since = loop.time()
             await wait_for_task(self._pending, _THREAD_SECONDS)

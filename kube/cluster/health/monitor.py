@@ -4,12 +4,12 @@ import asyncio
 import errno
 from collections.abc import Awaitable, Callable
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.base.clock import StallTolerantClock
-from kube.base.concurrency.offload import import_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import describe_shortage
@@ -101,7 +101,7 @@ class HealthMonitor:
         if self._checker is None:
             self._watch_loop(self._cluster)
             try:
-                await import_in_thread("kube.cluster.health.checker")
+                import_module("kube.cluster.health.checker")
             except OSError as error:
                 if error.errno == errno.EMFILE:
                     check = HealthCheck("host", "file descriptors", "unhealthy", describe_shortage())

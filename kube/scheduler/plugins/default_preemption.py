@@ -20,7 +20,6 @@ from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import Diagnosis, FitError, NodeRejection
 from kube.scheduler.framework.events import ClusterEventWithHint
 from kube.scheduler.framework.handle import FrameworkHandle
-from kube.scheduler.framework.metrics import register_preemption_attempts
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable, unschedulable
 from kube.scheduler.preemption.candidates import (
     NO_VICTIMS,
@@ -88,7 +87,10 @@ class DefaultPreemption:
         self._args = args or DefaultPreemptionArgs()
         self._handle = handle
         self._budgets: Lister[PodDisruptionBudget] = handle.lister(PodDisruptionBudget)
-        self._attempts = register_preemption_attempts(handle.metrics)
+        text = "Total preemption attempts in the cluster till now."
+        self._attempts = handle.metrics.counter(
+            "scheduler_preemption_attempts_total", text
+        ).get_or_create_series()
         self._known: LruCache[Any, _PreemptionCandidateCache] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:

@@ -3,18 +3,17 @@
 import asyncio
 import gc
 import threading
-import time
 import weakref
 from contextlib import suppress
 from typing import Any
 
 import pytest
 
+from kube.base import unpatched
 from kube.base.concurrency.cost import (
     IS_LENGTHY,
     LOOP_BUDGET,
     charge_loop_work_budget,
-    import_off_loop,
     remaining_work_budget,
     sort_in_chunks,
 )
@@ -109,26 +108,11 @@ def test_a_simulation_has_no_threads():
     assert run(main()) == [threading.get_ident()] * 2
 
 
-async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("kube.base.concurrency.cost._LOADED", set())
-    threads = []
-
-    def check():
-        threads.append(threading.get_ident())
-        import_off_loop("colorsys")
-
-    await offload(check)
-    IS_LENGTHY.set(False)
-    await offload(check)
-    assert len(threads) == 3
-    assert threads[0] == threads[2] == threading.get_ident() != threads[1]
-
-
 def test_a_loop_releases_the_gil_at_one_rate_until_its_last_waiter_leaves(monkeypatch):
     async def count_sleeps():
         sleeps = []
         with monkeypatch.context() as patch:
-            patch.setattr(time, "sleep", sleeps.append)
+            patch.setattr(unpatched.time, "sleep", sleeps.append)
             await asyncio.sleep(0.1)
         return len(sleeps)
 

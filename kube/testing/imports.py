@@ -1,0 +1,19 @@
+"""Imports what a cluster loads on demand, before the cluster starts in a thread of its own.
+
+The host's code runs beside that thread, and `import_packages` says why the thread must import nothing.
+"""
+
+from typing import Final
+
+from kube.base.on_demand import import_packages
+
+_PACKAGES: Final = (
+    *("aiohttp", "psutil", "re2", "structlog", "urllib.request"),
+    *("kube.actors", "kube.api", "kube.apimachinery", "kube.apiserver", "kube.client", "kube.cluster"),
+    *("kube.controllers", "kube.cri.simulated", "kube.dashboard", "kube.kubelet", "kube.scheduler"),
+    *("kube.sdk", "kube.snapshots", "kube.why"),
+)
+
+
+def import_cluster_modules() -> None:
+    import_packages(_PACKAGES)
