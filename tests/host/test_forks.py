@@ -124,3 +124,29 @@ def test_a_child_that_leaves_the_clusters_block_exits_without_stopping_pods(
     done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False, timeout=60)
     assert done.stdout == f"{code} Running\n", done.stderr
     assert message in done.stderr
+
+
+REUSED_DESCRIPTORS = """
+import asyncio, os, kube
+
+async def main():
+    async with kube.Cluster(data_dir="data"):
+        targets = {int(each): os.path.realpath(f"/proc/self/fd/{each}") for each in os.listdir("/proc/self/fd")}
+    locks = {number: path for number, path in targets.items() if path.lower().endswith("lock")}
+    assert locks
+    for number, path in locks.items():  # the same number and inode, as when a file system reuses the inode
+        os.dup2(os.open(path, os.O_WRONLY | os.O_APPEND), number)
+    if not os.fork():
+        for number in locks:
+            os.write(number, b"from the child")
+        os._exit(0)
+    os.wait()
+    for path in locks.values():
+        assert open(path).read().endswith("from the child")
+
+asyncio.run(main())
+"""
+
+
+def test_a_child_keeps_a_file_of_the_host_that_has_the_number_and_inode_of_a_closed_lock(tmp_path):
+    subprocess.run([sys.executable, "-c", REUSED_DESCRIPTORS], cwd=tmp_path, check=True)

@@ -39,8 +39,9 @@ class _UvloopPipe:
         """Closes nothing, because uvloop closes the file descriptor itself before it calls this method.
         Raises RuntimeError if the descriptor is still open.
         """
+        number, self._number = self._number, -1
         with suppress(OSError):
-            if os.path.samestat(os.fstat(self._number), self._status):
+            if os.path.samestat(os.fstat(number), self._status):
                 raise RuntimeError(
                     "this version of uvloop does not close the descriptors of pipes itself, so each child "
                     "process leaks some. Use uvloop 0.23 or a newer kube-actors."

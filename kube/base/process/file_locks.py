@@ -2,6 +2,7 @@
 
 import os
 import sys
+from typing import IO
 
 from kube.base.process.forks import close_in_forks
 
@@ -11,8 +12,13 @@ else:
     import fcntl
 
 
-def try_lock(descriptor: int, *, is_shared: bool = False, wait: bool = False) -> bool:
-    """Returns False if another descriptor has a conflicting lock. Windows has neither option. Raises OSError."""
+def try_lock(file: int | IO[bytes], *, is_shared: bool = False, wait: bool = False) -> bool:
+    """Returns False if another descriptor has a conflicting lock. Windows has neither option. Raises OSError.
+
+    Close a bare descriptor with `close_descriptor`, even if it got no lock.
+    """
+    descriptor = file if isinstance(file, int) else file.fileno()
+    close_in_forks(file)
     if sys.platform == "win32":
         # The byte lies far past the file's content, so that other processes can still read that.
         os.lseek(descriptor, 1 << 20, os.SEEK_SET)
@@ -23,7 +29,7 @@ def try_lock(descriptor: int, *, is_shared: bool = False, wait: bool = False) ->
     else:
         mode = fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX
         try:
-            fcntl.flock(close_in_forks(descriptor), mode if wait else mode | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, mode if wait else mode | fcntl.LOCK_NB)
         except BlockingIOError:
             return False
     return True

@@ -5,6 +5,7 @@ of a pipe or connection would not see our end. Close-on-exec does not help, beca
 """
 
 import os
+import stat
 import sys
 import traceback
 import weakref
@@ -21,17 +22,24 @@ _DESCRIPTORS: Final[dict[int, tuple[int, int, weakref.ref[Any] | None]]] = {}
 
 
 def close_in_forks(owner: T) -> T:
-    """Takes a descriptor, a file, a socket or a socket's transport, and returns it. Closing it needs no other call."""
+    """Takes a file, a socket or a socket's transport, and returns it. Closing it needs no other call.
+
+    It also takes a bare descriptor, which must then be closed with `close_descriptor`.
+    """
     if hasattr(os, "register_at_fork") and (descriptor := _get_descriptor(owner)) >= 0:
         with suppress(OSError, TypeError):  # a socket on virtual time has no real descriptor
             status = os.fstat(descriptor)
-            # On macOS, a TCP socket has no inode, so only its owner knows whether it is still open.
-            _DESCRIPTORS[descriptor] = (
-                status.st_dev,
-                status.st_ino,
-                None if status.st_ino else weakref.ref(owner),
-            )
+            # A socket's inode is never used again, and it outlives the transport that TLS replaces. But a file's
+            # inode is reused, and on macOS a TCP socket has none. Only their owners know whether they are still open.
+            is_identified = isinstance(owner, int) or (stat.S_ISSOCK(status.st_mode) and status.st_ino)
+            reference = None if is_identified else weakref.ref(owner)
+            _DESCRIPTORS[descriptor] = status.st_dev, status.st_ino, reference
     return owner
+
+
+def close_descriptor(descriptor: int) -> None:
+    _DESCRIPTORS.pop(descriptor, None)
+    os.close(descriptor)
 
 
 def close_listeners_in_forks(server: "asyncio.Server") -> None:

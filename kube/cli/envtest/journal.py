@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.process.file_locks import try_lock
+from kube.base.process.forks import close_descriptor
 from kube.cli.errors import CommandError
 from kube.store.kv import KeyValue, WatchBatch
 from kube.store.lease import LeaseSnapshot
@@ -101,7 +102,7 @@ class StoreJournalFile:
         """Closes the journal. The store must already be stopped."""
         if self._file >= 0:
             os.close(self._file)
-        os.close(self._lock)
+        close_descriptor(self._lock)
 
 
 def _acquire_file_lock(path: Path) -> int:
@@ -110,7 +111,7 @@ def _acquire_file_lock(path: Path) -> int:
         if try_lock(file):
             return file
         time.sleep(0.01)
-    os.close(file)
+    close_descriptor(file)
     raise CommandError(
         "--etcd-servers: another kube-apiserver uses this etcd, and two can't share their objects here: "
         "stop it first, or run this suite with the real programs"

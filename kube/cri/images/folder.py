@@ -246,7 +246,7 @@ def _lock_file(path: Path, *, wait: bool = False) -> IO[bytes]:
     """Opens a file and locks it until it is closed. Raises BlockingIOError if another process holds the lock."""
     file = path.open("ab")
     try:
-        if sys.platform != "win32" and not try_lock(file.fileno(), wait=wait):
+        if sys.platform != "win32" and not try_lock(file, wait=wait):
             raise BlockingIOError(errno.EAGAIN, "another process has locked the file", str(path))
     except BaseException:
         file.close()

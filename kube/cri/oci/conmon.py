@@ -15,7 +15,7 @@ from socket import socket
 from tempfile import TemporaryFile
 from typing import Final
 
-from kube.base.process.forks import close_in_forks
+from kube.base.process.forks import close_descriptor, close_in_forks
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
 from kube.cri.machine import NodeLinuxNamespaces
@@ -82,7 +82,7 @@ class Conmon:
                     await talk(connection)
                     return int(json.loads(await answers.readline(), strict=False)["data"])
         finally:
-            os.close(go)
+            close_descriptor(go)
 
     def _build_command(self, container_id: str, bundle: Path, log: str) -> tuple[str, ...]:
         program, *options = self._engine

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from kube.base.errors import PicklableError
 from kube.base.process.file_locks import try_lock, unlock
+from kube.base.process.forks import close_descriptor
 
 LOCK = "LOCK"
 """The name of the directory's lock file."""
@@ -287,7 +288,7 @@ class OsDisk:
         descriptor = os.open(self._directory / LOCK, _READ_WRITE | os.O_CREAT, 0o600)
         if not try_lock(descriptor):
             holder = _pread(descriptor, 32, 0).strip()
-            os.close(descriptor)
+            close_descriptor(descriptor)
             raise DirectoryLockedError(self.path, int(holder) if holder.isdigit() else 0)
         self._lock_descriptor, self._lock_owner = descriptor, os.getpid()
         os.ftruncate(descriptor, 0)
@@ -302,5 +303,5 @@ class OsDisk:
             # A child that was just forked, or forked by C code, still shares the lock. Only the parent releases it.
             if self._lock_owner == os.getpid():
                 unlock(self._lock_descriptor)
-            os.close(self._lock_descriptor)
+            close_descriptor(self._lock_descriptor)
             self._lock_descriptor = -1

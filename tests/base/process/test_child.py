@@ -70,9 +70,10 @@ def test_a_uvloop_that_no_longer_closes_a_pipe_itself_is_reported():
     reading, writing = os.pipe()
     os.close(writing)
     pipe = _UvloopPipe(os.fdopen(reading, "rb"))
+    descriptor = pipe.fileno()
     with pytest.raises(RuntimeError, match="uvloop does not close the descriptors"):
         pipe.close()
-    os.close(pipe.fileno())
+    os.close(descriptor)
     pipe.close()
 
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.process.file_locks import try_lock
+from kube.base.process.forks import close_descriptor
 from kube.cri.programs.mount_paths import list_temporary_dirs
 from kube.cri.programs.processes.launcher import find_existing_path
 
@@ -67,7 +68,7 @@ class MountPoints:
         self._users[identity] -= 1
         if not self._users[identity]:
             del self._users[identity]
-            os.close(self._locks.pop(identity))
+            close_descriptor(self._locks.pop(identity))
             remove_if_unused(path)
 
 
@@ -81,7 +82,7 @@ def remove_if_unused(path: Path) -> None:
                 else:
                     path.unlink()
             finally:
-                os.close(descriptor)
+                close_descriptor(descriptor)
 
 
 def _create(path: Path, *, is_dir: bool) -> None:
@@ -114,7 +115,7 @@ def _open_locked(path: Path, *, is_exclusive: bool) -> int:
     """Raises OSError if another cluster has a conflicting lock."""
     with ExitStack() as on_failure:
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-        on_failure.callback(os.close, descriptor)
+        on_failure.callback(close_descriptor, descriptor)
         if not try_lock(descriptor, is_shared=not is_exclusive):
             raise BlockingIOError
         on_failure.pop_all()
