@@ -5,6 +5,7 @@ open. This module avoids that leak by giving each such connection a task that cl
 """
 
 import asyncio
+import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 import errno
 import socket
 import ssl
@@ -12,13 +13,14 @@ import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from kube.base.concurrency.checkpoints import QUEUE, checkpoint
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process import descriptors
 from kube.base.process.forks import close_in_forks
+from kube.base.wire.client_certificates import ClientCAs, get_client_cas
 
 ONE_ITERATION_SECONDS: Final = 1e-6
 """A sleep this short lets the event loop handle pending socket events once."""
@@ -122,6 +124,26 @@ async def _can_send_alerts(context: ssl.SSLContext, seconds: float) -> bool:
     return False
 
 
+class _IssuerCheck(asyncio.Protocol):
+    """Passes a connection on to the server's protocol, unless a foreign CA has signed the client's certificate."""
+
+    def __init__(
+        self, cas: ClientCAs, make: Callable[[], asyncio.Protocol], on_refusal: Callable[[], None]
+    ) -> None:
+        self._cas = cas
+        self._make = make
+        self._on_refusal = on_refusal
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        if self._cas.accept(transport):
+            protocol = self._make()
+            transport.set_protocol(protocol)
+            protocol.connection_made(transport)
+        else:
+            self._on_refusal()
+            cast("asyncio.Transport", transport).abort()
+
+
 class ConnectionAcceptor:
     def __init__(
         self,
@@ -138,6 +160,7 @@ class ConnectionAcceptor:
         seconds.
         """
         self._protocol_factory = make
+        self._client_cas = None if tls is None else get_client_cas(tls)
         self._options: dict[str, Any] = {}
         if tls is not None:
             self._options = {
@@ -263,17 +286,25 @@ class ConnectionAcceptor:
         options = dict(self._options)
         if self._sends_alerts:
             options["ssl"] = _AlertingContext(options["ssl"], connected)
+        make = self._protocol_factory
+        if self._client_cas is not None:
+            on_refusal = partial(self._report_refused_certificate, client, "its CA is not a client CA")
+            make = partial(_IssuerCheck, self._client_cas, make, on_refusal)
         try:
-            await loop.connect_accepted_socket(self._protocol_factory, connected, **options)
+            await loop.connect_accepted_socket(make, connected, **options)
         except OSError as error:
             if getattr(error, "reason", None) in _CLIENT_CERT_ERROR_REASONS:
-                why = getattr(error, "verify_message", "") or "it has none"
-                where = f"{client[0]}:{client[1]}" if isinstance(client, tuple) else str(client)
-                self._log_throttled_warning(
-                    "a client's certificate is refused", client=where, why=why, remedy=_REJECTED_CERT_ADVICE
+                self._report_refused_certificate(
+                    client, getattr(error, "verify_message", "") or "it has none"
                 )
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))
+
+    def _report_refused_certificate(self, client: Any, why: str) -> None:
+        where = f"{client[0]}:{client[1]}" if isinstance(client, tuple) else str(client)
+        self._log_throttled_warning(
+            "a client's certificate is refused", client=where, why=why, remedy=_REJECTED_CERT_ADVICE
+        )
 
     async def _try_alerts(self) -> None:
         async with self._alert_trial:

@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 
 from kube.base.wire import pem
+from kube.base.wire.client_certificates import restrict_client_cas
 from kube.etcd.urls import AddressError
 
 
@@ -24,6 +25,9 @@ class TLSFiles(msgspec.Struct, frozen=True):
         context = self._load_certificates(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER))
         if self.client_cert_auth:
             context.verify_mode = ssl.CERT_REQUIRED
+            restrict_client_cas(
+                context, b"" if self.trusted_ca_file is None else self.trusted_ca_file.read_bytes()
+            )
         return context
 
     def client_context(self) -> ssl.SSLContext:

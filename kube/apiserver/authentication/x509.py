@@ -1,6 +1,6 @@
 """Authenticates client certificates: the common name is the username, and the organizations are the groups.
 
-The TLS layer has already verified the certificate chain and key usage, but not the validity period. That
+The TLS layer has already verified the certificate's chain, CA and key usage, but not the validity period. That
 period is checked here on every request, because a certificate can expire while a connection is open.
 """
 

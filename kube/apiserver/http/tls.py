@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.wire import pem
+from kube.base.wire.client_certificates import restrict_client_cas
 
 if TYPE_CHECKING:
     from kube.apiserver.pki import KeyPair
@@ -34,6 +35,7 @@ def create_server_context(pair: "KeyPair | None", client_ca: bytes) -> ssl.SSLCo
     if client_ca:
         context.verify_mode = ssl.CERT_OPTIONAL
         context.load_verify_locations(cadata=pem.normalize_certificates(client_ca).decode())
+        restrict_client_cas(context, client_ca)
     if pair is not None:
         pem.load_cert_chain_from_pem(context, pair.certificate, pair.key)
     return context
