@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 from kube.api.discovery import DiscoveryDocuments
 from kube.api.helpers.api_services import is_api_service_available
 from kube.api.resources import ResourceTable
-from kube.apimachinery.errors import generic_server_response
+from kube.apimachinery.errors import CAUSE_UNEXPECTED_RESPONSE, generic_server_response
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
@@ -59,7 +59,13 @@ class ExtensionServerRestHandler:
                 503, "", server_message=f"error trying to reach service: {error}"
             ) from error
         if response.status not in _SUCCESS_STATUS_CODES:
-            raise error_from_response(response.status, sent.method, response.headers, response.body)
+            error = error_from_response(response.status, sent.method, response.headers, response.body)
+            if error.code == 404 and error.has_cause(CAUSE_UNEXPECTED_RESPONSE):
+                # It has no Status, so it does not prove that an owner is gone, or that a namespace is empty.
+                raise generic_server_response(
+                    503, "", server_message="the extension server responded with a plain 404"
+                )
+            raise error
         return http_codec.decode_response(request, response.body)
 
 

@@ -110,6 +110,8 @@ class Connection(Struct, frozen=True):
     exec_cluster_config: Any = None
     """The data that the kubeconfig's cluster entry holds for the exec plugin, in its ``extensions``."""
     disable_compression: bool = False
+    withholds_credentials: bool = False
+    """Whether the kubeconfig has credentials that are not sent, because the server has no TLS."""
 
     @property
     def has_credentials(self) -> bool:
@@ -154,6 +156,17 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
         raise InvalidKubeconfigEntryError("; ".join(problems), at=next(iter(problems.values())))
     with _add_field_path_to_errors(*in_cluster, "server"):
         server = normalize_server_url(cluster.server)
+    withholds_credentials = not server.startswith("https:") and bool(
+        user.token or user.token_file or user.username or user.exec
+    )
+    if not server.startswith("https:"):
+        # As in client-go, credentials never travel in clear text, and no exec plugin is asked for any.
+        user = User(
+            impersonate=user.impersonate,
+            as_uid=user.as_uid,
+            as_groups=user.as_groups,
+            as_user_extra=user.as_user_extra,
+        )
     with _add_field_path_to_errors(*in_cluster, "proxy-url"):
         proxy_url = cluster.proxy_url and proxy.validate_proxy_url(cluster.proxy_url, "proxy-url")
     with _add_field_path_to_errors(*in_cluster, "certificate-authority"):
@@ -187,6 +200,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
         exec=user.exec,
         exec_cluster_config=extensions.get(EXEC_EXTENSION),
         disable_compression=cluster.disable_compression,
+        withholds_credentials=withholds_credentials,
     )
 
 

@@ -481,7 +481,7 @@ print('{"apiVersion": "client.authentication.k8s.io/v1", "status": {"token": "se
         provide_cluster_info=True,
     )
     tree = {
-        "server": world.server.url,
+        "server": "https://example",
         "certificate-authority-data": "YXV0aG9yaXR5",
         "tls-server-name": "kubernetes",
         "extensions": [{"name": "client.authentication.k8s.io/exec", "extension": {"audience": "me"}}],
@@ -489,7 +489,8 @@ print('{"apiVersion": "client.authentication.k8s.io/v1", "status": {"token": "se
     config = kubeconfig.Kubeconfig(
         {"c": tree}, {"u": {"exec": to_builtins(plugin)}}, {"x": {"cluster": "c", "user": "u"}}, "x"
     )
-    async with Client(HTTPTransport(config.connection()), resources=world.api.resources) as client:
+    connection = replace(config.connection(), server=world.server.url)  # the test's server has no TLS
+    async with Client(HTTPTransport(connection), resources=world.api.resources) as client:
         await client.list(Pod)
     assert world.server.seen[0].headers["Authorization"] == "Bearer secret"
     assert decode(told.read_text()) == {
@@ -569,7 +570,30 @@ async def test_a_client_is_created_from_a_kubeconfig(world, tmp_path):
     async with Client.from_kubeconfig(tmp_path / "config") as client:
         made = await client.create(Pod(metadata=ObjectMeta(name="a")))
     assert made.metadata.namespace == "apps"
-    assert world.server.seen[0].headers["Authorization"] == "Bearer secret"
+
+
+@pytest.mark.parametrize(
+    "user",
+    [
+        {"token": "secret"},
+        {"tokenFile": "token"},
+        {"username": "a", "password": "secret"},
+        {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "must-not-run"}},
+    ],
+    ids=lambda user: next(iter(user)),
+)
+async def test_a_server_without_tls_gets_no_credentials_and_a_refusal_says_why(world, user):
+    async def refuse(_):
+        return web.Response(status=401)
+
+    world.server.override = refuse
+    config = kubeconfig.Kubeconfig(
+        {"c": {"server": world.server.url}}, {"u": user}, {"x": {"cluster": "c", "user": "u"}}, "x"
+    )
+    async with Client(HTTPTransport(config.connection()), resources=world.api.resources) as client:
+        with pytest.raises(errors.ApiError, match="sent only over TLS"):
+            await client.list(Pod)
+    assert "Authorization" not in world.server.seen[0].headers
 
 
 @pytest.mark.long

@@ -100,7 +100,8 @@ def test_base64_may_be_in_lines(tmp_path, end):
     path = tmp_path / "config"
     path.write_text(
         entry(
-            "http://c", **{"client-certificate-data": wrapped(b"certificate", end), "client-key-data": "a2V5"}
+            "https://c",
+            **{"client-certificate-data": wrapped(b"certificate", end), "client-key-data": "a2V5"},
         )
     )
     assert kubeconfig.load(path).connection().client_certificate == b"certificate"
@@ -197,7 +198,7 @@ def test_the_first_file_to_name_something_wins_and_entries_are_not_mixed(tmp_pat
     )
     second.write_text(
         "users: [{name: red, user: {username: two}}, {name: blue, user: {token: b}}]\n"
-        "clusters: [{name: c, cluster: {server: http://c}}]\ncurrent-context: x"
+        "clusters: [{name: c, cluster: {server: https://c}}]\ncurrent-context: x"
     )
     listed = os.pathsep.join(map(str, (missing, first, second)))
     config = kubeconfig.load(environ={"KUBECONFIG": listed})
@@ -256,7 +257,7 @@ def test_a_file_that_is_named_must_exist(tmp_path):
             "client-key-data or client-key must be specified for u",
         ),
         (
-            entry("http://c", **{"client-certificate": "/none", "client-key": "/none"}),
+            entry("https://c", **{"client-certificate": "/none", "client-key": "/none"}),
             None,
             KubeconfigError,
             "unable to read client-cert (/|.:.)none for u due to No such file",
