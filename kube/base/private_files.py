@@ -77,6 +77,9 @@ def write_owner_only_file(path: Path, data: bytes) -> None:
     """Atomically and durably replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
     from tempfile import mkstemp  # noqa: PLC0415  # lazy import: tempfile would slow down startup
 
+    if path.is_char_device() or path.is_fifo():  # such as /dev/null, which root could replace
+        path.write_bytes(data)
+        return
     target = path.resolve() if path.is_symlink() else path
     handle, temporary = mkstemp(prefix=f".{target.name}.", dir=target.parent)  # created with mode 0600
     try:

@@ -62,14 +62,21 @@ def list_(output: str) -> None:
 @click.argument("names", metavar="[NAME]...", nargs=-1, callback=validate_cluster_name)
 @click.option("--all", "everything", is_flag=True, help="Stop all clusters of this user on this machine.")
 def down(names: tuple[str, ...], everything: bool) -> None:
-    """Stop clusters and wait for them to exit. Without a NAME, stop the cluster named default.
+    """Stop clusters and wait for them to exit. Without a NAME, stop the cluster named default, unless others run too.
 
     An in-memory cluster loses all its data. A cluster with --data-dir or --store keeps its data for the next
     start.
     """
     if everything:
         names = tuple(cluster.name for cluster, _ in list_known_clusters())
-    for name in names or (() if everything else (DEFAULT,)):
+    elif not names:
+        running = [each["name"] for each in list_running_clusters()]
+        if len(running) > 1:
+            raise CommandError(
+                f"several clusters are running ({', '.join(running)}): name one, as in kube down {running[-1]}, or pass --all"
+            )
+        names = (DEFAULT,)
+    for name in names:
         _stop_cluster(NamedCluster(name), skip_embedded=everything)
 
 

@@ -1,13 +1,14 @@
 """Makes a running cluster known to ``kube list`` and the other commands."""
 
-import asyncio
 import os
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
 from kube.apiserver.http.tls import CHECK_SECONDS
+from kube.base.concurrency.offload import compute_in_thread
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
@@ -70,7 +71,7 @@ async def renew_kubeconfig(
         await cluster.system.clock.sleep(CHECK_SECONDS)
         if cluster.url and (current := cluster.kubeconfig(written.current_context)).users != written.users:
             try:
-                await asyncio.to_thread(write, current)
+                await compute_in_thread(partial(write, current))
                 written = current
             except KubeconfigError as error:
                 get_logger(__name__).warning("kubeconfig not renewed", error=str(error))
@@ -104,7 +105,17 @@ def _register(cluster: _Cluster, name: str, link: str, files: ExitStack, tasks: 
     path = named.kubeconfig.expanduser()
     written = cluster.kubeconfig(named.context)
     kubeconfig.write(path, written)
-    files.callback(path.unlink, missing_ok=True)
-    tasks.start(renew_kubeconfig(cluster, written, lambda new: kubeconfig.write(path, new)), name="renew")
+    files.callback(_remove_kubeconfig, path, written)
+    rewrite = partial(kubeconfig.write_keeping_other_entries, path, make_current=False)
+    tasks.start(renew_kubeconfig(cluster, written, rewrite), name="renew")
     facts = describe_cluster(cluster, named.name, path) | {"dashboard": link, EMBEDDED_KEY: True}
     files.enter_context(named.publish_in_cluster_list(facts))
+
+
+def _remove_kubeconfig(path: Path, written: kubeconfig.Kubeconfig) -> None:
+    """While $KUBECONFIG named the file, other tools may have saved their credentials in it."""
+    with suppress(KubeconfigError):
+        if kubeconfig.has_other_entries(path, written):
+            kubeconfig.remove_kubeconfig_entries(path, *written.contexts, *written.users)
+        else:
+            path.unlink(missing_ok=True)

@@ -9,6 +9,7 @@ from msgspec.structs import asdict
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.output_files import require_replaceable
 from kube.base.paths import expand_path
 from kube.base.private_files import write_owner_only_file
 from kube.snapshots.contents import MAGIC, SnapshotContents, decode_snapshot_file, encode
@@ -71,8 +72,9 @@ class Snapshot:
         """Write the snapshot to a file atomically. The file contains Secrets and the cluster's keys, so only
         its owner can read it.
 
-        Raises OSError.
+        Raises OSError, also if the file exists and is not a snapshot.
         """
+        require_replaceable(expand_path(path), MAGIC, "a snapshot")
         write_owner_only_file(expand_path(path), bytes(self))
 
     @property

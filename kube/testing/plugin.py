@@ -5,7 +5,7 @@ imported only when a fixture is first used.
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from importlib.util import find_spec
 from itertools import chain
 from pathlib import Path
@@ -20,7 +20,7 @@ from kube.base.recent_output import (
     SIMULATED_SUCCESS_REMEDIES,
     RecentOutput,
 )
-from kube.testing.redirect import redirect_clients
+from kube.testing.redirect import blocking_clients, redirecting_clients
 
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
@@ -60,10 +60,10 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     with (
+        blocking_clients(),
         KubeServer(**_get_cluster_settings(request, kube_snapshot)) as server,
-        pytest.MonkeyPatch.context() as patch,
+        redirecting_clients(server.kubeconfig),
     ):
-        redirect_clients(patch, server.kubeconfig)
         _register_failure_report(request, server.report)
         yield server
 
@@ -82,7 +82,8 @@ def _kube_needs_asyncio(pytestconfig: pytest.Config) -> None:
 async def kube_cluster(
     request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None", _kube_needs_asyncio: None
 ) -> AsyncIterator["Cluster"]:
-    """A per-test cluster that runs on the test's event loop.
+    """A per-test cluster that runs on the test's event loop. $KUBECONFIG points to it if it has ``listen``, and to no
+    cluster otherwise.
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
@@ -99,7 +100,7 @@ async def kube_cluster(
         return [] if instance is None else instance.listening_sockets()
 
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
-    async with Cluster(**settings) as cluster:
+    async with _run_with_redirected_clients(request, Cluster(**settings)) as cluster:
         _register_failure_report(request, describe_unready_workloads)
         with ExitStack() as parts:
             if cluster.url:
@@ -112,10 +113,12 @@ async def kube_cluster(
 
 @pytest.fixture(scope="session")
 def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
-    """The path of a kubeconfig for a shared cluster that serves HTTPS until the test session ends."""
+    """The path of a kubeconfig for a shared cluster that serves HTTPS until the test session ends. $KUBECONFIG
+    points to it meanwhile.
+    """
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
-    with KubeServer() as server:
+    with KubeServer() as server, redirecting_clients(server.kubeconfig):
         _register_failure_report(request, server.report)
         yield Path(server.kubeconfig)
 
@@ -139,6 +142,25 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
     return Prepare(
         own.parent if hasattr(pytestconfig, "workerinput") else own
     )  # use the parent directory, which all xdist workers share
+
+
+@asynccontextmanager
+async def _run_with_redirected_clients(
+    request: pytest.FixtureRequest, cluster: "Cluster"
+) -> AsyncIterator["Cluster"]:
+    """If the test has another fixture's cluster too, new clients go on reaching that one."""
+    from kube.client.kubeconfig import kubeconfig  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+
+    async with AsyncExitStack() as parts:
+        if request.config.stash[_FAILURE_REPORTS_STASH_KEY].keys() & request.fixturenames:
+            await parts.enter_async_context(cluster)
+        else:
+            path = parts.enter_context(blocking_clients()) / "kubeconfig"
+            await parts.enter_async_context(cluster)
+            if cluster.url:
+                kubeconfig.write(path, cluster.kubeconfig())
+                parts.enter_context(redirecting_clients(str(path)))
+        yield cluster
 
 
 def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:

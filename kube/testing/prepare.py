@@ -9,6 +9,7 @@ from typing import Any, Final, cast
 from urllib.parse import quote
 
 from kube.snapshots.snapshot import Snapshot
+from kube.testing.redirect import blocking_clients, redirecting_clients
 from kube.testing.thread import KubeServer
 
 _LOCK_TIMEOUT_SECONDS: Final = 3600
@@ -41,7 +42,11 @@ class Prepare:
         with closing(sqlite3.connect(file.with_suffix(".lock"), timeout=_LOCK_TIMEOUT_SECONDS)) as lock:
             lock.execute("BEGIN EXCLUSIVE")
             if not file.exists():
-                with KubeServer(**settings) as server:
+                with (
+                    blocking_clients(),
+                    KubeServer(**settings) as server,
+                    redirecting_clients(server.kubeconfig),
+                ):
                     if steps is not None:
                         steps(server)
                     server.settled(_QUIET_SECONDS)

@@ -2,26 +2,64 @@
 
 import asyncio
 import inspect
+import json
 import os
 import sys
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import pytest
+
+from kube.base.private_files import private_temporary_directory
 
 _DEFAULT_PATH: Final = "~/.kube/config"
 _OFFICIAL_VARIABLE: Final = "KUBE_CONFIG_DEFAULT_LOCATION"
 """The official client and its forks copy $KUBECONFIG here when they are imported, even during an earlier test."""
+_OVERRIDING_VARIABLES: Final = (
+    "HELM_KUBEAPISERVER",
+    "HELM_KUBECONTEXT",
+    "KUBERNETES_MASTER",
+    "KUBERNETES_SERVICE_HOST",  # many programs try their pod's cluster first
+)
+_NO_ADDRESS: Final = (
+    "the test's cluster has no address; use the fixture kube_server, or the marker "
+    'kube_cluster(listen=("127.0.0.1", 0))'
+)
 
 
-def redirect_clients(patch: pytest.MonkeyPatch, kubeconfig: str) -> None:
+@contextmanager
+def redirecting_clients(kubeconfig: str) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        _redirect_clients(patch, kubeconfig, is_usable=True)
+        yield
+
+
+@contextmanager
+def blocking_clients() -> Iterator[Path]:
+    """Makes new clients fail, so that they can't reach the developer's own cluster. Yields a private directory.
+
+    The remedy is the name of a missing context, which every client shows in its error.
+    """
+    with private_temporary_directory() as folder, pytest.MonkeyPatch.context() as patch:
+        config = {"apiVersion": "v1", "kind": "Config", "current-context": _NO_ADDRESS}
+        (path := folder / "no-cluster").write_text(
+            json.dumps(config | {"clusters": [], "contexts": [], "users": []})
+        )
+        _redirect_clients(patch, str(path), is_usable=False)
+        yield folder
+
+
+def _redirect_clients(patch: pytest.MonkeyPatch, kubeconfig: str, *, is_usable: bool) -> None:
     """Replaces $KUBECONFIG, and each module's variables that are named after it and hold the outer path."""
     default = os.path.expanduser(_DEFAULT_PATH)  # noqa: PTH111  # Path raises if there is no home directory
     outer = {os.environ.get("KUBECONFIG") or default, default, str(Path(default)), _DEFAULT_PATH}
     patch.setenv("KUBECONFIG", kubeconfig)
-    patch.delenv("KUBERNETES_SERVICE_HOST", raising=False)  # many programs try their pod's cluster first
+    for name in _OVERRIDING_VARIABLES:
+        patch.delenv(name, raising=False)
     # kr8s returns the first client that a thread has created, whichever kubeconfig is current.
     if hasattr(kr8s_api := getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances"):
         patch.setattr(kr8s_api, "_instances", {})
@@ -34,15 +72,22 @@ def redirect_clients(patch: pytest.MonkeyPatch, kubeconfig: str) -> None:
                 patch.setitem(variables, name, kubeconfig)
         if _OFFICIAL_VARIABLE in variables:
             patch.setitem(variables, _OFFICIAL_VARIABLE, kubeconfig)
-            _reload_default_configuration(patch, variables, kubeconfig)
+            _reload_default_configuration(patch, variables, kubeconfig if is_usable else None)
 
 
 def _reload_default_configuration(
-    patch: pytest.MonkeyPatch, variables: dict[str, Any], kubeconfig: str
+    patch: pytest.MonkeyPatch, variables: dict[str, Any], kubeconfig: str | None
 ) -> None:
     """The code under test may have called ``load_kube_config()`` when it was imported."""
     configuration = variables.get("Configuration")
     if getattr(configuration, "_default", None) is None or "load_kube_config" not in variables:
+        return
+    if kubeconfig is None:
+        unreachable = cast("Any", configuration)()
+        unreachable.host = (
+            "https://the-cluster-of-this-test-has-no-address.use-the-fixture-kube-server.invalid"
+        )
+        patch.setattr(configuration, "_default", unreachable)
         return
     patch.setattr(configuration, "_default", None)
     loading = variables["load_kube_config"](kubeconfig)

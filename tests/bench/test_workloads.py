@@ -390,7 +390,11 @@ def test_one_call_in_python_starts_a_cluster_and_returns_the_rows():
     ("options", "before", "after"),
     [
         ("--up --replicas=1 --up --replicas=5", "--up=--replicas=1", "--up=--replicas=5"),
-        ("--kubeconfig config --up= --nodes 9", "--yes --kubeconfig=config --context=x", "--nodes=9 --up="),
+        (
+            "--kubeconfig config --up= --nodes 9 --yes",
+            "--yes --kubeconfig=config --context=x",
+            "--nodes=9 --up=",
+        ),
     ],
 )
 def test_two_clusters_alternate_and_share_one_report(options, before, after, monkeypatch):

@@ -327,3 +327,28 @@ def test_a_merged_entry_that_is_not_renewed_is_reported(
     assert warning.startswith("Warning: the context kube-actors in ~/.kube/config is out of date")
     assert why in warning
     assert warning.endswith(f"kube kubeconfig --from {tmp_path / 'own'} --merge\n")
+
+
+def test_down_needs_a_name_while_several_clusters_run(run: Run) -> None:
+    for _ in range(2):
+        assert run("up", "--detach", "--port", "0", *SMALL).returncode == 0
+    refused = run("down")
+    assert refused.returncode == 1
+    assert "kube down default-2" in refused.stderr
+    assert run("down", "default-2").returncode == 0
+    assert "Stopped" in run("down").stdout
+
+
+def test_up_merges_into_a_shared_kubeconfig_and_commands_ignore_its_current_context(
+    run: Run, tmp_path: Path
+) -> None:
+    path = tmp_path / "shared"
+    office = kubeconfig.build_kubeconfig("office", "https://office.invalid", ca=b"", token="only-copy")
+    kubeconfig.write(path, office)
+    assert (
+        run("up", "--detach", "--port", "0", "--name", "a", "--kubeconfig", str(path), *SMALL).returncode == 0
+    )
+    merged = kubeconfig.load(path)
+    assert (merged.current_context, merged.connection("office").token) == ("kube-actors-a", "only-copy")
+    kubeconfig.write(path, office)
+    assert "office" not in run("kubeconfig", "--name", "a").stdout

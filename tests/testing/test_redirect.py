@@ -64,5 +64,59 @@ def test_modules_that_are_no_clients_stay_as_they_are(name, variables):
     before = dict(vars(module))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(redirect, "sys", SimpleNamespace(modules={name: module}))
-        redirect.redirect_clients(patch, "new")
-        assert vars(module) == before
+        with redirect.redirecting_clients("new"):
+            assert vars(module) == before
+
+
+EVERY_FIXTURE = """
+import asyncio, kube, pytest
+
+async def count_nodes():
+    async with kube.Client.from_kubeconfig() as client:
+        return len((await client.list("nodes")).items)
+
+@pytest.mark.asyncio
+async def test_without_an_address(kube_cluster):
+    with pytest.raises(kube.KubeconfigError, match="use the fixture kube_server"):
+        await count_nodes()
+
+@pytest.mark.asyncio
+@pytest.mark.kube_cluster(nodes=2, listen=("127.0.0.1", 0))
+async def test_with_an_address(kube_cluster):
+    assert await count_nodes() == 2
+
+@pytest.mark.asyncio
+async def test_beside_a_server(kube_server, kube_cluster):
+    assert await count_nodes() == 1
+
+def test_while_preparing(kube_prepare):
+    counts = []
+    kube_prepare("shop", lambda _: counts.append(asyncio.run(count_nodes())), nodes=3)
+    assert counts == [3]
+
+def test_without_a_fixture():
+    assert kube.load_kubeconfig().current_context == "office"
+
+def test_shared(kube_kubeconfig):
+    assert asyncio.run(count_nodes()) == 1
+
+@pytest.mark.asyncio
+async def test_after_the_shared_one(kube_cluster):
+    with pytest.raises(kube.KubeconfigError):
+        await count_nodes()
+"""
+
+
+@pytest.mark.long
+def test_under_every_fixture_a_default_client_reaches_the_tests_cluster_or_none(tmp_path):
+    (tmp_path / "test_it.py").write_text(EVERY_FIXTURE)
+    (tmp_path / "config").write_text("current-context: office")
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        env={**os.environ, "KUBECONFIG": str(tmp_path / "config")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "7 passed" in done.stdout, done.stdout

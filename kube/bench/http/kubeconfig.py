@@ -28,12 +28,17 @@ def endpoint_of(path: Path, context: str | None, *, ask: bool, preview: Callable
     ``preview`` returns what is shown before the question.
     """
     try:
-        connection = load(path).checked_connection(context)
+        config = load(path)
+        connection = config.checked_connection(context)
     except KubeconfigError as error:
         raise BenchmarkError(str(error)) from None
     if connection.proxy_url:
         raise BenchmarkError(f"{path} has a proxy-url, but the load generator only connects directly")
-    if ask and not is_loopback(connection.server):
+    # A loopback address alone proves nothing, because it may be a tunnel or kubectl proxy.
+    is_local = is_loopback(connection.server) and (context or config.current_context).startswith(
+        ("kube-actors", "kind-")
+    )
+    if ask and not is_local:
         sys.stderr.write(preview())
         confirm(connection.server)
     return _authenticate(connection)
@@ -72,7 +77,7 @@ def is_loopback(url: str) -> bool:
 def confirm(url: str) -> None:
     """Raises BenchmarkError unless the user confirms."""
     sys.stderr.write(
-        f"{url} is not on this machine. The benchmark sends it thousands of requests as fast as it can,\n"
+        f"{url} is not known to be on this machine. The benchmark sends it thousands of requests as fast as it can,\n"
         "which slows the cluster down for everyone who uses it. Go on? [y/N] "
     )
     sys.stderr.flush()

@@ -4,13 +4,23 @@ import os
 import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Final
 
 from kube.base.clock import SystemClock
+from kube.base.output_files import require_replaceable
 from kube.cli.errors import CommandError
 
 HISTORY = "history"
 _RUN_FILE = re.compile(r"\d{8}T\d{6}\.\d{3}Z-(.+)\.json")
 """The name of a run's file: the time at which it ended, and the benchmark. Names sort by time."""
+_SIGNATURES: Final = {
+    ".csv": rb'\xef\xbb\xbf"benchmark","row",',
+    ".html": rb"<!doctype html>.*content=\"default-src 'none'; style-src 'unsafe-inline'\"",
+    ".json": b"",  # save_run first copies it to the history
+    ".md": rb"# [^\n]*\n\n\*\*|\| ",
+    ".svg": rb'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 [0-9.]+ [0-9.]+" width="',
+}
+"""How the reports of each type begin."""
 
 
 def check_folder(folder: Path) -> None:
@@ -28,6 +38,7 @@ def save(folder: Path, name: str, content: str) -> Path:
     path = folder / name.replace("/", "-")
     try:
         folder.mkdir(parents=True, exist_ok=True)
+        require_replaceable(path, _SIGNATURES[path.suffix], "a report of kube bench")
         path.write_bytes(content.encode())
     except OSError as error:
         raise _write_error(path, error) from None

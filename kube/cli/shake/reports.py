@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from kube.base.output_files import require_replaceable
 from kube.shake.core import known as known_findings
 from kube.shake.core.junit import to_junit_xml as junit_xml
 from kube.shake.core.report import ShakeResult, format_report, format_skipped_trials
@@ -26,6 +27,11 @@ class ShakeReportWriter:
         for path in filter(None, (junit, self._accepted_in)):
             if not os.access(path if path.exists() else path.parent, os.W_OK):
                 raise ValueError(f"cannot write {path}: its folder must exist and be writable")
+        if junit is not None:
+            try:
+                require_replaceable(junit, rb'<testsuite name="kube shake"', "a report of kube shake")
+            except OSError as error:
+                raise ValueError(f"cannot write {junit}: {error.strerror}") from None
         self._known = {} if known is None or (accept and not known.exists()) else _read_known_findings(known)
 
     def print_trial_plan(self, trials: Sequence[str], result: ShakeResult) -> None:

@@ -173,6 +173,7 @@ def simulate(  # noqa: PLR0917  # click passes the options as keyword arguments
         )
     if report is None and output == "text":
         report = Path(f"{'-'.join([path.stem for path in scenarios])}.html")
+    if report is not None:
         _check_can_overwrite(report)
     # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
@@ -215,8 +216,12 @@ def _validate_capacity_query_flags(
 
 
 def _check_can_overwrite(report: Path) -> None:
-    """Raises CommandError if the default report path would overwrite a file that is not an earlier report."""
+    """Raises CommandError if the report would overwrite a file that is not an earlier report."""
     from kube.scenarios.reporting.report import GENERATOR_META_TAG  # noqa: PLC0415  # lazy import: keeps --help fast
 
-    if report.is_dir() or (report.exists() and GENERATOR_META_TAG.encode() not in report.read_bytes()[:1000]):
+    if report.is_dir() or (
+        report.is_file()
+        and report.stat().st_size
+        and GENERATOR_META_TAG.encode() not in report.read_bytes()[:1000]
+    ):
         raise CommandError(f"{report} exists and is not a report: name another file with --report")

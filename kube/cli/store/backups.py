@@ -13,8 +13,9 @@ from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import StallTolerantClock, SystemClock
 from kube.base.durable_files import replace_durably
+from kube.base.output_files import require_replaceable
 from kube.cli.errors import CommandError
-from kube.etcd.backup.file import Backup, encode_backup, read_backup, rebuild_snapshot_from_storage
+from kube.etcd.backup.file import SIGNATURE, Backup, encode_backup, read_backup, rebuild_snapshot_from_storage
 from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
 from kube.etcd.client.config import EtcdURLError, parse_url
 from kube.etcd.member.bootstrap import InitialClusterFlags
@@ -35,6 +36,10 @@ async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> 
     CommandError.
     """
     part = file.with_name(f"{file.name}.part")
+    try:
+        require_replaceable(file, SIGNATURE, "a backup")
+    except OSError as error:
+        raise CommandError(f"cannot write {file}: {error.strerror}") from None
     try:
         with open(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:  # noqa: ASYNC230, PTH123  # no other task needs the loop
             async with contextlib.aclosing(pieces):

@@ -20,7 +20,8 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
 @click.option(
     "--data-dir",
     type=DATA_DIRECTORY,
-    help="The directory for the data. Without it, the member is in memory and can't be started again.",
+    envvar="ETCD_DATA_DIR",
+    help="The directory for the data, by default $ETCD_DATA_DIR. Without it, the member is in memory and can't be started again.",
 )
 @click.option(
     "--listen-peer-urls",

@@ -18,7 +18,8 @@ from kube.cli.store.api import add_etcd_api_options
 @click.option(
     "--data-dir",
     type=DATA_DIRECTORY,
-    help="The directory for the data. Without it, the store is in memory.",
+    envvar="ETCD_DATA_DIR",
+    help="The directory for the data, by default $ETCD_DATA_DIR. Without it, the store is in memory.",
 )
 @click.option(
     "--replicas",

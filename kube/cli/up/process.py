@@ -58,9 +58,9 @@ async def run_cluster_until_stopped(
     listing = ExitStack()  # kube down must find a cluster that is still stopping
     try:
         written = running.kubeconfig(cluster.context)
-        await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
-        facts = _build_cluster_info(running, settings, cluster, path)
-        beside = [partial(_renew_kubeconfig, running, written, Path(facts["kubeconfig"]))]
+        paths = await asyncio.to_thread(_write_kubeconfigs, written, path, cluster, merge=merge)
+        facts = _build_cluster_info(running, settings, cluster, paths[-1])
+        beside = [partial(_renew_kubeconfig, running, written, paths)]
         if "manifests" in settings:
             from kube.cli.up import application, problems  # noqa: PLC0415  # lazy import: only --filename needs them
 
@@ -174,9 +174,10 @@ async def _serve_dashboard_on_request(
             get_logger(__name__).warning("dashboard not started", error=error.message)
 
 
-async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, path: Path) -> None:
+async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, paths: list[Path]) -> None:
     def write(current: kubeconfig.Kubeconfig) -> None:
-        kubeconfig.write(path, current)
+        for path in paths:
+            kubeconfig.write_keeping_other_entries(path, current, make_current=False)
         _update_home_kubeconfig_entry(current)
 
     await renew_kubeconfig(running, written, write)
@@ -184,12 +185,19 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
 
 def _write_kubeconfigs(
     config: kubeconfig.Kubeconfig, path: Path, cluster: NamedCluster, *, merge: bool
-) -> None:
+) -> list[Path]:
     """Writes the cluster's kubeconfig file and refreshes its entry in ~/.kube/config, if any. ``merge`` adds
     that entry and makes it the current context. Raises CommandError.
+
+    Returns the cluster's files. The last one is for the commands that find the cluster by its name.
     """
+    paths = [path.expanduser().absolute()]
     try:
-        kubeconfig.write(path.expanduser(), config, in_place_if_full=True)
+        is_shared = kubeconfig.write_keeping_other_entries(paths[0], config, in_place_if_full=True)
+        if is_shared and cluster.is_name_reserved and path != cluster.kubeconfig:
+            # The user may make another cluster the current one of that file.
+            paths.append(cluster.kubeconfig.expanduser())
+            kubeconfig.write(paths[1], config)
     except KubeconfigError as error:
         raise CommandError(f"{error}; name another file with --kubeconfig") from None
     outdated = f"the context {cluster.context} in {HOME_KUBECONFIG} is out of date"
@@ -205,6 +213,7 @@ def _write_kubeconfigs(
             raise CommandError(str(error)) from None
         with _ignore_full_disk():
             warn([f"{outdated}: {error}. Then run: {remedy}"])
+    return paths
 
 
 @contextmanager

@@ -243,12 +243,34 @@ def load(
     return config
 
 
-def write(path: str | os.PathLike[str], config: Kubeconfig, *, in_place_if_full: bool = False) -> None:
-    """Writes a new file atomically, readable only by its owner. Raises KubeconfigError.
-
-    With ``in_place_if_full``, an existing file is overwritten if the disk has no space for a new one.
+def write(path: str | os.PathLike[str], config: Kubeconfig) -> None:
+    """Writes the file atomically, readable only by its owner, and sets its current context. An existing file keeps
+    its entries of other names. Raises KubeconfigError, also if it exists and is not a kubeconfig.
     """
-    write_yaml(expand_path(path), config.to_tree(), in_place_if_full=in_place_if_full)
+    write_keeping_other_entries(expand_path(path), config)
+
+
+def write_keeping_other_entries(
+    path: Path, config: Kubeconfig, *, make_current: bool = True, in_place_if_full: bool = False
+) -> bool:
+    """Like ``write``, and returns whether the file has other entries.
+
+    With ``in_place_if_full``, a file without those is overwritten if the disk has no space for a new one.
+    """
+    if has_other_entries(path, config):
+        merge_into_kubeconfig_file(path, config, make_current=make_current)
+        return True
+    write_yaml(path, config.to_tree(), in_place_if_full=in_place_if_full)
+    return False
+
+
+def has_other_entries(path: Path, config: Kubeconfig) -> bool:
+    """Raises KubeconfigError if the file is not a kubeconfig."""
+    if not os.path.isfile(path):  # noqa: PTH113  # unlike pathlib, this never raises
+        return False
+    _, old = _read_kubeconfig_file(path, alone=True)
+    sections = (old.clusters, config.clusters), (old.users, config.users), (old.contexts, config.contexts)
+    return any(stored.keys() - written.keys() for stored, written in sections)
 
 
 def merge_into_kubeconfig_file(
@@ -272,20 +294,20 @@ def merge_into_kubeconfig_file(
             kept = [entry for entry in tree.get(section) or [] if entry.get("name") not in entries]
             tree[section] = kept + _to_named_list(entries, kind)
         if make_current or not tree.get("current-context"):
-            tree["current-context"] = config.current_context
+            tree["current-context"] = config.current_context or tree.get("current-context") or ""
         write_yaml(path, tree)
 
 
-def remove_kubeconfig_entries(path: Path, name: str) -> None:
-    """Removes the cluster, user and context with this name from a file, if present. Raises KubeconfigError."""
+def remove_kubeconfig_entries(path: Path, *names: str) -> None:
+    """Removes the clusters, users and contexts with these names from a file, if present. Raises KubeconfigError."""
     if not path.exists():
         return
     with lock_kubeconfig(path):
         tree, config = _read_kubeconfig_file(path, alone=True)
-        if name in (*config.clusters, *config.users, *config.contexts):
+        if not {*config.clusters, *config.users, *config.contexts}.isdisjoint(names):
             for section in ("clusters", "users", "contexts"):
-                tree[section] = [entry for entry in tree.get(section) or [] if entry["name"] != name]
-            if config.current_context == name:
+                tree[section] = [entry for entry in tree.get(section) or [] if entry["name"] not in names]
+            if config.current_context in names:
                 tree["current-context"] = ""
             write_yaml(path, tree)
 
@@ -333,8 +355,8 @@ def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) 
 
 
 def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
-    """Reads a kubeconfig file. Extra YAML documents in it, which kubectl ignores, cause a warning, or an
-    error if ``alone`` is set.
+    """Reads a kubeconfig file. Extra YAML documents in it, which kubectl ignores, cause a warning. With
+    ``alone``, which is for a file that will be rewritten, they are an error, and so is YAML without a kubeconfig's fields.
     """
     try:
         data = path.read_bytes()
@@ -360,6 +382,14 @@ def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kub
         raise _malformed_file_error(path, str(error)) from None
     if not isinstance(tree, dict):
         raise _malformed_file_error(path, "its top level is not a mapping")
+    if (
+        alone
+        and tree
+        and tree.keys().isdisjoint(
+            ("kind", "clusters", "users", "contexts", "current-context", "preferences")
+        )
+    ):
+        raise _malformed_file_error(path, "it is not a kubeconfig")
     try:
         return tree, _parse_kubeconfig(tree, path)
     except _InvalidValueError as error:

@@ -30,6 +30,8 @@ from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
 """The size of a bbolt file is a multiple of this."""
+SIGNATURE: Final = rb".{16}\xed\xda\x0c\xed"
+"""Matches the start of a backup: a page header, and bbolt's magic number."""
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20

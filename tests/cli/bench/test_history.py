@@ -227,7 +227,7 @@ def test_a_result_in_the_format_of_the_first_release_can_be_compared(capsys):
 def test_two_contexts_of_one_kubeconfig_alternate(measured):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         kubeconfig_of(f"http://127.0.0.1:{listener.getsockname()[1]}")
-        command.main(["run", "w", "--kubeconfig=config", "--context=x", "--context=x", "--turns=1"])
+        command.main(["run", "w", "--kubeconfig=config", "--context=x", "--context=x", "--turns=1", "--yes"])
     assert measured == [["--runs=1", "w", "--yes", "--kubeconfig=config", "--context=x"]] * 2
     assert len(compare.read(RESULTS / "run.json").rows) == 1
 
