@@ -22,7 +22,7 @@ from kube.api.helpers.volumes import (
 from kube.api.types.core_v1 import Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.errors import ignoring_errors, is_not_found
-from kube.client.events import NORMAL, WARNING
+from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key, object_key
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
@@ -42,7 +42,7 @@ from kube.controllers.volume.migration import (
     with_pvc_migration_annotation,
     with_volume_migration_metadata,
 )
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_pod_terminated
+from kube.controllers.volume.pods import INDEX, find_pods_using_claim
 from kube.controllers.volume.stranded_pods import StrandedPodReporter
 
 UNBOUND = "unbound"
@@ -53,8 +53,7 @@ OF_CLAIM = "claim"
 """An index of volumes by the key of their PVC."""
 FREE = "free"
 """An index of unclaimed volumes by their StorageClass."""
-RETRY_SECONDS = 15.0
-"""The seconds between attempts to recycle a released volume (reclaim policy Recycle) while pods still use it."""
+_NO_RECYCLER = "No recycler plugin found for the volume! Use the reclaim policy Delete or Retain."
 
 
 def _index_unbound_claim(claim: PersistentVolumeClaim) -> Iterable[str]:
@@ -246,42 +245,14 @@ class PersistentVolumeController:
             return  # the CSI driver's provisioner reclaims the volume
         policy = volume.spec.persistent_volume_reclaim_policy
         if policy == "Recycle":
-            await self._recycle_volume(volume)
+            # No recycler pod erases the volume, so the next PVC would get the previous one's files.
+            await self._mark_volume_failed(volume, "VolumeFailedRecycle", _NO_RECYCLER)
         elif policy == "Delete" and volume.metadata.deletion_timestamp is None:
             fault = get_deletion_error(volume)
             if fault:
                 await self._mark_volume_failed(volume, "VolumeFailedDelete", fault)
             elif fault is not None:
                 await delete(self._client, volume)
-
-    async def _recycle_volume(self, volume: PersistentVolume) -> None:
-        """Recycles a volume without running a recycler pod, because simulated volumes have no content."""
-        users = self._find_pods_using_deleted_pvc(volume)
-        if users:
-            message = f"Volume is used by pods: {','.join(users)}"
-            self._recorder.event(volume, NORMAL, "VolumeFailedRecycle", message)
-            self._enqueue_after(volume.metadata.name, RETRY_SECONDS)
-            return
-        if volume.spec.host_path is None and volume.spec.nfs is None:
-            await self._mark_volume_failed(
-                volume, "VolumeFailedRecycle", "No recycler plugin found for the volume!"
-            )
-            return
-        self._recorder.event(volume, NORMAL, "VolumeRecycled", "Volume recycled")
-        await self._unbind(volume)
-
-    def _find_pods_using_deleted_pvc(self, volume: PersistentVolume) -> list[str]:
-        """Returns the pods that still use the volume after its PVC was deleted. Pods that use a newer PVC
-        with the same name don't count.
-        """
-        (key,) = _claim_key(volume)
-        if self._claims.get_by_key(key) is not None:
-            return []
-        return sorted(
-            meta_namespace_key(pod)
-            for pod in self._pods.by_index(BY_CLAIM, key)
-            if not is_pod_terminated(pod)
-        )
 
     # Writes
 

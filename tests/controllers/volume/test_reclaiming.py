@@ -12,7 +12,6 @@ from tests.variants import vary
 
 NAME = "persistentvolume-binder"
 GET, STATUS = "get persistentvolumeclaims/data", "update persistentvolumes/disk/status"
-RECYCLED = f"VolumeRecycled, update persistentvolumes/disk, {STATUS}"
 CLAIM = claim(volume_name="disk")
 
 
@@ -36,10 +35,8 @@ def disk(policy="Delete", phase="Released", of=("data", "uid-data"), **more):
         ([disk(host_path=None)], f"{STATUS}, VolumeFailedDelete"),
         ([disk(phase="Failed", host_path=None)], ""),
         ([disk("Recycle", host_path=None)], f"{STATUS}, VolumeFailedRecycle"),
-        ([disk("Recycle", host_path=None, nfs=NFSVolumeSource())], RECYCLED),
-        ([disk("Recycle"), user("web", "data")], "VolumeFailedRecycle, enqueue disk"),
-        ([disk("Recycle"), vary(user("web", "data"), status={"phase": "Succeeded"})], RECYCLED),
-        ([disk("Recycle"), user("web", "data"), vary(CLAIM, metadata={"uid": "new"})], RECYCLED),
+        ([disk("Recycle", host_path=None, nfs=NFSVolumeSource())], f"{STATUS}, VolumeFailedRecycle"),
+        ([disk("Recycle")], f"{STATUS}, VolumeFailedRecycle"),
     ],
 )
 async def test_the_pvc_and_the_policy_decide_the_fate_of_a_volume(cached, actions):

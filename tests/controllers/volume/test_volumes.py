@@ -252,19 +252,21 @@ async def test_a_cluster_with_classes_gets_no_other(cluster):
     assert not (await cluster.client.list(Event)).items
 
 
-async def test_a_released_volume_waits_for_its_last_pods_and_for_the_driver_that_deletes_it(cluster):
+async def test_a_released_volume_is_not_recycled_and_waits_for_the_driver_that_deletes_it(cluster):
     of = ("data", "uid-of-a-claim-that-is-gone")
-    await cluster.client.create(user("web", "data"))
     await cluster.client.create(volume("used", of=of, persistent_volume_reclaim_policy="Recycle"))
     old = {PROVISIONED_BY: "kubernetes.io/aws-ebs"}
     await cluster.client.create(
         volume("moved", of=of, annotations=old, persistent_volume_reclaim_policy="Delete")
     )
     cluster.run("persistentvolume-binder")
-    await cluster.said("VolumeFailedRecycle", "Volume is used by pods: default/web")
+    await cluster.said(
+        "VolumeFailedRecycle",
+        "No recycler plugin found for the volume! Use the reclaim policy Delete or Retain.",
+    )
     await cluster.remembers_what_is_there()
-    for name in ("used", "moved"):
-        assert (await cluster.client.get(PersistentVolume, name)).status.phase == "Released"
+    for name, phase in (("used", "Failed"), ("moved", "Released")):
+        assert (await cluster.client.get(PersistentVolume, name)).status.phase == phase
 
 
 async def test_a_pod_reports_why_its_ephemeral_pvc_is_not_created():
