@@ -60,10 +60,9 @@ def build_job(name: str, task: str, text: str) -> dict[str, Any]:
         "spec": {
             "backoffLimit": 1,
             "ttlSecondsAfterFinished": KEEP_SECONDS,
-            # A pod that was lost in a crash of the service has this exit code, and is not a failed attempt.
-            # So has one that exceeds a memory limit: if you set a limit, remove this rule, or it is retried forever.
+            # A pod that ended with the service has this condition, and is not a failed attempt.
             "podFailurePolicy": {
-                "rules": [{"action": "Ignore", "onExitCodes": {"operator": "In", "values": [137]}}]
+                "rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]
             },
             "template": {"spec": {"restartPolicy": "Never", "containers": [container]}},
         },

@@ -7,8 +7,8 @@ and tests create their own.
 
 import asyncio
 import socket
-from collections.abc import Iterator
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import cache, partial
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
@@ -462,6 +462,19 @@ class ApiServerInstance:
         if entrance is not None and self._http is not None:
             for each in entrance.sockets:
                 self._http.serve(each.dup())
+
+    @asynccontextmanager
+    async def serve_temporarily(self) -> AsyncIterator[str]:
+        """Yields the server's URL. If it does not serve HTTP, it does so until the block ends. Raises ListenError."""
+        if self._http is not None:
+            yield self.url
+            return
+        http = self._create_http_server()
+        await http.start()
+        try:
+            yield http.url
+        finally:
+            await http.stop()
 
     async def stop_http(self) -> None:
         """Stops serving HTTP: closes streams and finishes pending requests. In-process requests still work."""

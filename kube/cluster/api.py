@@ -1,6 +1,7 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -200,7 +201,11 @@ class ClusterApiServer:
             streams=lambda: self._create_pod_streams(find_kubelet, user, backend),
             clock=system.clock,
             documents={**documents, "/version": version_document(self.features)},
-            webhooks=InProcessWebhooks(self.loopback.webhook_handlers, control_plane=self.shared_identity),
+            webhooks=InProcessWebhooks(
+                self.loopback.webhook_handlers,
+                control_plane=self.shared_identity,
+                has_lasting_store=self._config.has_lasting_store,
+            ),
         )
 
     def _create_pod_streams(
@@ -309,16 +314,26 @@ class ClusterApiServer:
 
     def kubeconfig(self, name: str) -> "Kubeconfig":
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""
-        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
-
         if self._server is None and (self.url or self._config.listen):
             raise RuntimeError("the cluster is not running")
         if not self.url:
             raise RuntimeError("the cluster is not listening: pass listen=(host, port)")
+        return self._build_kubeconfig(name, self.url)
+
+    @asynccontextmanager
+    async def expose(self) -> AsyncIterator["Kubeconfig"]:
+        """Yields an admin kubeconfig. A server that does not listen does so on loopback until the block ends."""
+        assert self.loopback.instance is not None
+        async with self.loopback.instance.serve_temporarily() as url:
+            yield self._build_kubeconfig("kube-actors", url)
+
+    def _build_kubeconfig(self, name: str, url: str) -> "Kubeconfig":
+        from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
+
         pair = self._administrator()
         return build_kubeconfig(
             name,
-            self.url,
+            url,
             ca=self.authority.certificate,
             client_certificate=pair.certificate,
             client_key=pair.key,

@@ -3,22 +3,24 @@ changed since the last start, so a restart keeps what was changed or deleted at 
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ConflictError, get_error_source
-from kube.base.concurrency.offload import run_in_thread
+from kube.base.concurrency.offload import compute_in_thread
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.base.on_demand import import_packages
+from kube.cluster.charts import Connect, resolve_charts
 from kube.cluster.manifest_changes import (
+    compute_digest,
     describe_item,
     explain_immutable_change,
+    identify,
     is_immutable_change,
     is_valid_as_new_object,
     merge_definitions,
@@ -58,6 +60,10 @@ class ManifestRecord(NamedTuple):
         stored = (await self.store.range(self._own_key)).kvs if self.place else ()
         return msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
 
+    async def read_applied(self) -> set[str]:
+        digests = await _read_digests(self.store)
+        return digests | await self.read_own() if self.is_replica else digests
+
     async def write_own(self, digests: set[str]) -> None:
         if self.place and digests != await self.read_own():
             with suppress(NoSpaceError):  # a full store must not stop a start whose manifests are unchanged
@@ -70,7 +76,17 @@ class ManifestRecord(NamedTuple):
 
 async def read_manifests(source: Any) -> list[ManifestItem]:
     read = partial(manifest_reader.read_manifests, source)
-    return await run_in_thread(read) if manifest_reader.is_slow_to_read(source) else read()
+    if not manifest_reader.is_slow_to_read(source):
+        return read()
+    import_packages(("urllib.request",))
+    return await compute_in_thread(read)
+
+
+async def read_lasting_manifests(
+    source: Any, client: Client, record: ManifestRecord, connect: Connect
+) -> list[ManifestItem]:
+    items = merge_definitions(await read_manifests(source))
+    return await resolve_charts(items, client, record.store, await record.read_applied(), connect)
 
 
 async def apply_to_new_store(client: Client, source: Any) -> None:
@@ -131,7 +147,7 @@ class ManifestUpdate:
         late = [
             describe_item(each)
             for each in self._items
-            if each.type in _SETTINGS_KINDS and _compute_digest(each) not in applied
+            if each.type in _SETTINGS_KINDS and compute_digest(each) not in applied
         ]
         while not self._is_applied:
             await asyncio.sleep(_RETRY_SECONDS)
@@ -194,12 +210,12 @@ async def _apply_changed(
     store = record.store
     stored = (await store.range(_DIGESTS_KEY)).kvs
     before = await _read_digests(store)
-    digests = [_compute_digest(item) for item in items]
-    known = before | await record.read_own() if record.is_replica else before
+    digests = [compute_digest(item) for item in items]
+    known = await record.read_applied()
     unchanged = {
         digest
         for item, digest in zip(items, digests, strict=True)
-        if digest in known and _identify(item.tree) not in before
+        if digest in known and identify(item.tree) not in before
     }
     changed = [item for item, digest in zip(items, digests, strict=True) if digest not in unchanged]
     superseded = unchanged - before
@@ -215,7 +231,7 @@ async def _apply_changed(
             for item in changed:
                 with suppress(ApiError):
                     await client.apply([item], force=True)
-                    applied.add(_compute_digest(item))
+                    applied.add(compute_digest(item))
                     await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(applied)))
             raise
     elif has_data:
@@ -227,18 +243,6 @@ async def _apply_changed(
     await record.write_own(set(digests))
 
 
-def _compute_digest(item: ManifestItem) -> str:
-    tree = msgspec.json.decode(serializer.encode(item.tree))
-    return sha256(msgspec.json.encode(tree, order="sorted")).hexdigest()[:16]
-
-
-def _identify(tree: Any) -> str:
-    metadata = tree.get("metadata")
-    if not isinstance(metadata, Mapping):  # the apply reports this
-        return ""
-    return f"{tree.get('kind')}/{metadata.get('namespace') or 'default'}/{metadata.get('name')}"
-
-
 async def _overwrite(client: Client, store: Store, record: set[str], items: list[Any]) -> None:
     """Adds the overwritten objects to ``record``. If this start fails, a rollback applies those again, and no others."""
 
@@ -247,16 +251,16 @@ async def _overwrite(client: Client, store: Store, record: set[str], items: list
             (written,) = await client.apply([tree], force=True, **options)
         except ApiError as error:
             if error.code >= 500:  # it may have been written
-                record.add(_identify(tree))
+                record.add(identify(tree))
             raise
-        record.add(_identify(tree))
+        record.add(identify(tree))
         return written
 
     if not items:
         return
     # If the process is killed, any of them may have been written.
     await store.put(
-        _DIGESTS_KEY, msgspec.json.encode(sorted(record | {_identify(each.tree) for each in items}))
+        _DIGESTS_KEY, msgspec.json.encode(sorted(record | {identify(each.tree) for each in items}))
     )
     try:
         await manifests.apply(items, client._decode_manifest_item, write, None, dry_run=False)  # noqa: SLF001  # internal API

@@ -2,9 +2,10 @@
 
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from hashlib import sha256
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kube.base.version import KUBERNETES_GIT_VERSION
 
@@ -15,6 +16,34 @@ _HELM_OPTIONS: Final = (
     "--skip-tests",
     f"--kube-version={KUBERNETES_GIT_VERSION}",
 )
+
+
+class Chart(NamedTuple):
+    command: tuple[str, ...]
+    """The ``helm template`` command, which ends with the chart's path."""
+
+    def compute_fingerprint(self) -> str:
+        """Returns a hash of the release's name and the chart's files, wherever those are. Raises OSError."""
+        root = Path(self.command[-1])
+        files = [root] if root.is_file() else []
+        for folder, subfolders, names in os.walk(root, followlinks=True):
+            subfolders[:] = [each for each in subfolders if each != ".git"]
+            files += filter(Path.is_file, (Path(folder, each) for each in names))
+        contents = [(each.relative_to(root).as_posix(), sha256(each.read_bytes()).digest()) for each in files]
+        return sha256(repr((self.command[2], sorted(contents))).encode()).hexdigest()[:16]
+
+    def render_upgrade(self, kubeconfig: Path) -> tuple[bytes, str]:
+        """Like ``render``, but ``lookup`` reads the cluster of the kubeconfig."""
+        *options, path = self.command
+        options += (
+            "--is-upgrade",
+            "--dry-run=server",
+            "--disable-openapi-validation",
+            f"--kubeconfig={kubeconfig}",
+        )
+        # These variables would override the kubeconfig, and could lead to another cluster.
+        variables = {name: value for name, value in os.environ.items() if not name.startswith("HELM_KUBE")}
+        return render((*options, path), variables | {"KUBECACHEDIR": str(kubeconfig.parent)})
 
 
 def find_render_command(source: Any, release: str, *helm_options: str) -> Sequence[str]:
@@ -30,11 +59,13 @@ def find_render_command(source: Any, release: str, *helm_options: str) -> Sequen
     return ()
 
 
-def render(command: Sequence[str]) -> tuple[bytes, str]:
+def render(command: Sequence[str], variables: Mapping[str, str] | None = None) -> tuple[bytes, str]:
     """Returns the manifests, and their name for messages. Raises OSError."""
     program, path = " ".join(command[:2]), command[-1]
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)  # noqa: S603  # runs the user's kubectl or helm
+        done = subprocess.run(  # noqa: S603  # runs the user's kubectl or helm
+            command, env=variables, stdin=subprocess.DEVNULL, capture_output=True, check=False
+        )
     except FileNotFoundError:
         raise OSError(f"{path} needs {command[0]}: install it, or give the rendered manifests") from None
     if done.returncode:

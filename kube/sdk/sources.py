@@ -29,6 +29,7 @@ from kube.client.documents import DocumentError, ManifestDocument, parse_manifes
 from kube.client.kinds import is_user_class, resource_for_kind
 from kube.client.mistakes import explain_invalid_object, warn_of_empty_manifest, warn_of_str_in_secret_data
 from kube.sdk import convert
+from kube.sdk.rendering import Chart
 
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
@@ -57,6 +58,10 @@ class ManifestItem(NamedTuple):
     place: SourceLocation | None = None
     cls: "builtins.type[Any] | None" = None
     """The user's class that the object was given as, and is returned as."""
+    chart: Chart | None = None
+    """The chart that has rendered the object."""
+    digest: str = ""
+    """Stands for the object in a restart's comparison, if an unchanged chart has rendered it differently before."""
 
     @property
     def type(self) -> tuple[str, str]:

@@ -2,7 +2,9 @@
 
 import pytest
 
+from kube import ApiError, Cluster
 from kube.api.types.admissionregistration_v1 import ValidatingWebhookConfiguration as Configuration
+from kube.api.types.core_v1 import LimitRange
 from kube.sdk.webhooks import replicas
 from tests.cluster.harness import build, create_api, create_cluster, list_writes, on_virtual_time
 from tests.sdk.test_webhooks import refuse, serving
@@ -44,3 +46,25 @@ async def test_a_private_cluster_needs_no_record_and_no_wait_for_its_cache():
         ]
         (found,) = await cluster.client.list(Configuration)
         assert not replicas.has_replica_record(found)
+
+
+async def test_the_failure_policy_applies_after_a_restart_until_the_operator_runs_again(tmp_path):
+    def limit(limits):
+        if limits.metadata.name == "bad":
+            raise ValueError("not today")
+
+    def build_limits(name):
+        return {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": name}}
+
+    async with (
+        Cluster(nodes=0, data_dir=tmp_path) as cluster,
+        serving(cluster.client, LimitRange, validate=limit),
+    ):
+        pass
+    async with Cluster(nodes=0, data_dir=tmp_path) as cluster:
+        with pytest.raises(ApiError, match="is not running"):
+            await cluster.client.create(build_limits("bad"))
+        async with serving(cluster.client, LimitRange, validate=limit):
+            await cluster.client.create(build_limits("good"))
+            with pytest.raises(ApiError, match="not today"):
+                await cluster.client.create(build_limits("bad"))

@@ -19,10 +19,16 @@ class InProcessWebhooks:
     """Lets an ``Operator`` register its webhooks with an embedded cluster."""
 
     def __init__(
-        self, handlers: Handlers, lasting_transport: Transport | None = None, *, control_plane: str = ""
+        self,
+        handlers: Handlers,
+        lasting_transport: Transport | None = None,
+        *,
+        control_plane: str = "",
+        has_lasting_store: bool = False,
     ) -> None:
         """With ``lasting_transport``, webhooks use that transport, and stay when their operator stops."""
         self.handlers = handlers
         self.lasting_transport = lasting_transport
         self.control_plane = control_plane
         """The identity of this control plane, if others can share its store."""
+        self.has_lasting_store = has_lasting_store

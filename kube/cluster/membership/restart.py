@@ -57,7 +57,7 @@ class RestartCleanup:
 
     async def run(self, registration: Registration, stored: StoredNodes, starting: Collection[str]) -> None:
         """``starting`` has the names of the nodes that this process runs. Raises ApiError if a list fails."""
-        await self._remove_in_process_webhooks(registration)
+        await self._remove_ended_webhook_replicas(registration)
         nodes = await list_with_retry(self._client, Node)
         pods = await list_with_retry(self._client, Pod)
         previous = {*registration.node_names, *starting}
@@ -133,14 +133,14 @@ class RestartCleanup:
             ]
             await self._write_each(evicted, delete)
 
-    async def _remove_in_process_webhooks(self, registration: Registration) -> None:
+    async def _remove_ended_webhook_replicas(self, registration: Registration) -> None:
         """An Operator does this when it stops, unless it is killed. It can't run again before the start returns."""
         ended = None if registration.owns_store else registration.predecessors
 
         async def remove_from(configuration: Any) -> None:
-            # An Operator of release 0.7.0 writes no record.
-            if registration.is_alone or has_replica_record(configuration):
-                await remove_replicas(self._client, type(configuration), configuration.metadata.name, ended)
+            if has_replica_record(configuration):
+                kind, name = type(configuration), configuration.metadata.name
+                await remove_replicas(self._client, kind, name, ended, keeps_last=True)
 
         await self._write_each(await list_with_retry(self._client, MutatingWebhookConfiguration), remove_from)
         await self._write_each(

@@ -4,25 +4,30 @@ Each function returns an equal object if nothing is stale. The kubelets and cont
 """
 
 from collections.abc import Collection
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import PENDING, is_phase_terminal
+from kube.api.helpers.restarts import should_restart
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Endpoints, Node, ObjectReference, Pod, ReplicationController
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.controllers.deployment.progress import build_available_condition, with_condition
 from kube.controllers.disruption.budget import DISRUPTION_ALLOWED
 from kube.controllers.nodelifecycle.health import mark_conditions_unknown
 from kube.cri.interface import NO_STATUS
+from kube.kubelet.node.eviction import add_disruption_condition
 from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.status import generate_pod_status
 
 R = TypeVar("R", ReplicaSet, StatefulSet, ReplicationController, Deployment)
+
+_SHUTDOWN_MESSAGE: Final = "Pod was terminated in response to imminent node shutdown."
 
 
 def mark_containers_lost(pod: Pod, now: float) -> Pod:
@@ -32,6 +37,11 @@ def mark_containers_lost(pod: Pod, now: float) -> Pod:
     if is_phase_terminal(old.phase) or not any(each.state.running for each in containers):
         return pod
     status = generate_pod_status(pod, old, PodStatusInputs(NO_STATUS, "", old.host_ip, {}, {}), now)
+    lost = {each.name for each in containers if each.state.running}
+    specs = [each for each in (*pod.spec.init_containers, *pod.spec.containers) if each.name in lost]
+    if not all(should_restart(each, pod.spec, KILLED_EXIT_CODE) for each in specs):
+        # A Job's podFailurePolicy can then tell the restart from a failure of the pod's own.
+        status = add_disruption_condition(status, _SHUTDOWN_MESSAGE, pod.metadata.generation, now)
     return replace(pod, status=replace(status, phase=PENDING))
 
 

@@ -120,8 +120,8 @@ def eviction_message(found: StarvedResource, pod: Pod, usage: Mapping[str, int])
 
 
 def add_disruption_condition(status: PodStatus, message: str, generation: int, now: float) -> PodStatus:
-    """Adds the DisruptionTarget condition to the status of a pod that is evicted for node pressure or
-    preempted by a critical pod.
+    """Adds the DisruptionTarget condition to the status of a pod that is evicted for node pressure,
+    preempted by a critical pod, or ended with its node.
     """
     condition = PodCondition(
         type=DISRUPTION_TARGET,

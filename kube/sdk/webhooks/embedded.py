@@ -29,8 +29,9 @@ _KINDS: Final[tuple[type[Any], ...]] = (MutatingWebhookConfiguration, Validating
 async def serve_in_process(
     name: str, routes: Mapping[str, Route], client: Client, cluster: InProcessWebhooks
 ) -> AsyncIterator[None]:
-    """The admission configurations exist while any replica runs. A CRD keeps its conversion afterwards, because without
-    one the server would return wrong data instead of an error.
+    """The admission configurations exist while any replica runs. In a store that outlives the cluster they stay, or
+    the next start would let writes bypass them. A CRD always keeps its conversion, because without one the server would
+    return wrong data instead of an error.
     """
     if cluster.lasting_transport is not None:
         client = client._copy(transport=cluster.lasting_transport)  # noqa: SLF001  # internal API
@@ -45,7 +46,7 @@ async def serve_in_process(
     finally:
         if cluster.lasting_transport is None:
             if len(replicas) == 1:
-                await _uninstall(name, client, cluster.control_plane)
+                await _uninstall(name, client, cluster)
             replicas.remove(reviewer)
             if not replicas:
                 del cluster.handlers[name + DOMAIN]
@@ -70,7 +71,7 @@ async def _install(name: str, routes: Mapping[str, Route], client: Client, ident
     wanted = {
         each["kind"]: each for each in configuration.build_admission_configurations(name, routes, address)
     }
-    # A process that was killed has left its configurations in the data directory.
+    # An earlier run may have left its configurations in the store.
     typed = TypedClient(client.transport)
     for kind in _KINDS:
         if tree := wanted.get(kind.__name__):
@@ -81,10 +82,13 @@ async def _install(name: str, routes: Mapping[str, Route], client: Client, ident
             await remove_replicas(typed, kind, name, (identity,) if identity else None)
 
 
-async def _uninstall(name: str, client: Client, identity: str) -> None:
+async def _uninstall(name: str, client: Client, cluster: InProcessWebhooks) -> None:
+    ended = (cluster.control_plane,)
     for kind in _KINDS:
         try:
             with suppress(ClientClosedError):
-                await remove_replicas(TypedClient(client.transport), kind, name, (identity,))
+                await remove_replicas(
+                    TypedClient(client.transport), kind, name, ended, keeps_last=cluster.has_lasting_store
+                )
         except ApiError as error:
             get_logger(USER).warning(f"cannot delete the {kind.__name__} {name}", error=str(error))

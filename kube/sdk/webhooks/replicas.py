@@ -43,15 +43,22 @@ async def add_replica(client: TypedClient, wanted: Any, identity: str) -> Any:
 
 
 async def remove_replicas(
-    client: TypedClient, kind: type[Any], name: str, ended: Collection[str] | None
+    client: TypedClient,
+    kind: type[Any],
+    name: str,
+    ended: Collection[str] | None,
+    *,
+    keeps_last: bool = False,
 ) -> None:
     """Removes the in-process webhooks that no remaining replica serves, and the configuration if it has no others.
     ``ended`` has the identities of control planes, and None means all.
+
+    With ``keeps_last``, the webhooks stay if no replica remains, so that their failure policy applies until one returns.
     """
     while True:
         try:
             old = await client.get(kind, name)
-            new = _without_replicas(old, ended)
+            new = _without_replicas(old, ended, keeps_last=keeps_last)
             if new == old:
                 return
             if new.webhooks:
@@ -70,12 +77,14 @@ def has_replica_record(configuration: Any) -> bool:
     return _ANNOTATION in configuration.metadata.annotations
 
 
-def _without_replicas(old: Any, ended: Collection[str] | None) -> Any:
+def _without_replicas(old: Any, ended: Collection[str] | None, *, keeps_last: bool) -> Any:
     replicas = {
         identity: each
         for identity, each in _read_replicas(old).items()
         if ended is not None and identity not in ended and not has_process_exited(each.process)
     }
+    if keeps_last and not replicas:
+        return _with_replicas(old, {})
     served = _list_served(replicas)
     webhooks = tuple(
         each

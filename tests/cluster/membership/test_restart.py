@@ -99,12 +99,12 @@ CASES = {
     "a stale budget": ([BUDGET], {}, {"update budget/status"}),
     "a budget without its controller": ([BUDGET], {"without": "disruption"}, set()),
     "a budget whose pod runs on": ([BUDGET, build_node("n"), POD], {}, set()),
-    "an unrecorded webhook": ([build_webhooks()], {}, {"delete hooks"}),
+    "an unrecorded webhook": ([build_webhooks()], {}, set()),
     "an unrecorded webhook beside a peer": ([build_webhooks()], {"is_alone": False}, set()),
     "a webhook of the previous run": (
         [build_webhooks('{"old": {"process": "", "webhooks": ["a"]}}')],
         {"is_alone": False, "predecessors": ("old",)},
-        {"delete hooks"},
+        {"update hooks"},
     ),
 }
 
