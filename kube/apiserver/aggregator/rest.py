@@ -59,13 +59,13 @@ class ExtensionServerRestHandler:
                 503, "", server_message=f"error trying to reach service: {error}"
             ) from error
         if response.status not in _SUCCESS_STATUS_CODES:
-            error = error_from_response(response.status, sent.method, response.headers, response.body)
-            if error.code == 404 and error.has_cause(CAUSE_UNEXPECTED_RESPONSE):
+            refusal = error_from_response(response.status, sent.method, response.headers, response.body)
+            if refusal.code == 404 and refusal.has_cause(CAUSE_UNEXPECTED_RESPONSE):
                 # It has no Status, so it does not prove that an owner is gone, or that a namespace is empty.
                 raise generic_server_response(
                     503, "", server_message="the extension server responded with a plain 404"
                 )
-            raise error
+            raise refusal
         return http_codec.decode_response(request, response.body)
 
 
