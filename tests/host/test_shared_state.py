@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -11,6 +12,7 @@ import pytest
 
 from kube import Cluster
 from kube.actors import Actor
+from kube.base.logging import notify_warning_listeners
 from kube.testing import KubeServer
 from tests.e2e.harness import missing
 from tests.platforms.home import home_variables
@@ -242,15 +244,12 @@ def test_no_server_accepts_a_client_certificate_of_the_systems_cas(tmp_path):
 
 
 async def test_two_clusters_on_one_loop_share_no_findings():
-    class Failing(Actor):
+    class Baker(Actor):
         def receive(self, message):
-            raise ValueError("out of cake")
-
-    async def mentions_failure(cluster):
-        return "out of cake" in repr(await cluster.health())
+            notify_warning_listeners(message, {})  # as a component's warning does
 
     async with Cluster(nodes=0) as first, Cluster(nodes=0) as second:
-        ref = await first.system.start(Failing, name="baker")
-        with pytest.raises(Exception, match="out of cake"):
-            await ref.ask("bake", timeout=30)
-        assert [await mentions_failure(each) for each in (first, second)] == [True, False]
+        for cluster, message in ((first, "out of cake"), (second, "out of pie")):
+            await (await cluster.system.start(Baker, name="baker")).ask(message, timeout=30)
+        found = [re.findall(r"out of \w+", str(await each.health())) for each in (first, second)]
+        assert found == [["out of cake"], ["out of pie"]]
