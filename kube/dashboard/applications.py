@@ -1,7 +1,7 @@
 """The dashboard's data about Services, and about the pods of a workload."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -25,6 +25,7 @@ class ServiceSummary(Struct, frozen=True):
     uid: str
     namespace: str
     name: str
+    labels: Mapping[str, str]
     ports: list[int]
     addresses: list[tuple[int, str]]
     """Ports of the Service, each with an address of this host that leads to it."""
@@ -59,6 +60,7 @@ def _summarize(service: Service, addresses: list[tuple[int, str]], candidates: l
         uid=service.metadata.uid,
         namespace=service.metadata.namespace,
         name=service.metadata.name,
+        labels=service.metadata.labels,
         ports=[each.port for each in service.spec.ports],
         addresses=addresses,
         pods=[each.metadata.uid for each in pods],

@@ -50,6 +50,10 @@ class RelatedObject(Struct, frozen=True):
 
 
 class ObjectDescription(Struct, frozen=True):
+    group: str
+    namespace: str
+    uid: str
+    created: str
     yaml: str
     status: Any
     owners: tuple[RelatedObject, ...]
@@ -105,9 +109,12 @@ def mask_annotations(secret: Secret) -> Secret:
 async def describe_object(
     client: TypedClient, group: str, kind: str, namespace: str, name: str
 ) -> ObjectDescription:
-    """Returns an object with its owners and dependents. Raises ApiError."""
+    """Returns an object with its owners and dependents. Without a group, the first kind of that name counts.
+
+    Raises ApiError.
+    """
     resources = listable_resources(client.resources)
-    resource = next((each for each in resources if (each.group, each.kind) == (group, kind)), None)
+    resource = next((each for each in resources if each.kind == kind and group in ("", each.group)), None)
     if resource is None or not name:
         raise generic_server_response(404, "")
     obj: Any = await client.get(resource, name, namespace=_namespace_for_request(resource, namespace))
@@ -126,6 +133,10 @@ async def describe_object(
         notes.append(f"These are the first {MAX_DEPENDENTS} dependents.")
     yaml, status = await offload(_render_yaml_and_status, obj)
     return ObjectDescription(
+        group=resource.group,
+        namespace=meta.namespace,
+        uid=meta.uid,
+        created=meta.creation_timestamp or "",
         yaml=yaml,
         status=status,
         owners=tuple(family.walk_owners(meta, {meta.uid})),

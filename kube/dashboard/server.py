@@ -4,7 +4,7 @@ Each request needs a token, so that other web pages can't use the server. The to
 the data that the dashboard shows.
 
 ``kube up`` prints a link with the token in the URL fragment, which browsers never send to a server. The page
-stores the token per browser tab. A cookie would be unsafe, because browsers send it to every port of
+keeps the token in its origin's local storage. A cookie would be unsafe, because browsers send it to every port of
 localhost.
 """
 
@@ -65,6 +65,10 @@ _ALLOWED_API_PATHS: Final = re.compile(
     r"|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
 )
 """The API paths that the page may read. It may also list any kind except Secrets."""
+_WATCHED_PATHS: Final = ("/api/v1/nodes", "/api/v1/pods", "/api/v1/events")
+"""The page watches these over WebSockets."""
+_FORWARDED_HEADERS: Final = ("Accept", "Sec-WebSocket-Key", "Sec-WebSocket-Protocol", "Sec-WebSocket-Version")
+_TABLE: Final = "application/json;as=Table;v=v1;g=meta.k8s.io"
 
 
 class PodDiagnosisResponse(msgspec.Struct, frozen=True):
@@ -126,13 +130,15 @@ class Dashboard:
         # Check the Host header to prevent DNS rebinding.
         if request.header("Host") != f"{HOST}:{self._server.port}":
             return text_response(421, "The Host header does not match this server.\n")
-        if request.method != "GET" or request.upgrade:
+        if request.method != "GET" or (request.upgrade and request.path not in _WATCHED_PATHS):
             return text_response(405, "The dashboard is read-only.\n")
         if request.path in self._files:
             return HttpResponse(200, *self._files[request.path])
         shown = request.header("Authorization").removeprefix("Bearer ")
+        if request.upgrade:  # a browser can set no other header of a WebSocket
+            shown = request.header("Sec-WebSocket-Protocol").removeprefix("bearer.")
         if not hmac.compare_digest(shown.encode("utf-8", "replace"), self._token.encode()):
-            return text_response(401, "Open the link that kube up has printed.\n")
+            return text_response(401, "Open the link that kube dashboard prints.\n")
         if request.path in self._routes:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
         lists = map(
@@ -143,8 +149,11 @@ class Dashboard:
         instance = self._cluster.loopback.instance
         if instance is None or not instance.url:
             raise service_unavailable("the API server is not running")
-        # Forward the request as the cluster administrator, keeping only the browser's Accept header.
-        request.headers = CIMultiDict({"Accept": request.header("Accept"), "User-Agent": "dashboard"})
+        # Forward the request as the cluster administrator, with only the headers that choose its format.
+        headers = {name: request.header(name) for name in _FORWARDED_HEADERS if request.header(name)}
+        if request.upgrade:
+            headers["Accept"] = _TABLE
+        request.headers = CIMultiDict(headers | {"User-Agent": "dashboard"})
         administrator = self._cluster.kubeconfig().connection().client_certificate
         request.certificate = ssl.PEM_cert_to_DER_cert(administrator.decode())
         return await instance.handler(request)

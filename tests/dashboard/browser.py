@@ -48,6 +48,21 @@ class Browser:
     async def open(self, url: str) -> None:
         await self.call("POST", "/url", url=url)
 
+    async def open_window(self, url: str) -> str:
+        """Switches to a new window, which is visible beside the others, and returns its handle."""
+        handle = (await self.call("POST", "/window/new", type="window"))["handle"]
+        await self.switch_to(handle)
+        await self.open(url)
+        return handle
+
+    async def switch_to(self, handle: str) -> None:
+        await self.call("POST", "/window", handle=handle)
+
+    async def emulate_width(self, pixels: int) -> None:
+        """A window can't be as narrow as a phone."""
+        metrics = {"width": pixels, "height": 800, "deviceScaleFactor": 1, "mobile": False}
+        await self.call("POST", "/goog/cdp/execute", cmd="Emulation.setDeviceMetricsOverride", params=metrics)
+
     async def run(self, script: str, *arguments):
         """The result of a function's body."""
         return await self.call("POST", "/execute/sync", script=script, args=arguments)

@@ -52,6 +52,8 @@ return document.querySelector("#list").dispatchEvent(event) ? "left to the brows
 CLICK = """[...document.querySelectorAll(arguments[0])]
     .some(each => !each.hidden && each.textContent.includes(arguments[1]) && !each.click())"""
 TEXT = "document.querySelector(arguments[0])?.textContent.includes(arguments[1])"
+ENTER = """(field => (field.value = arguments[1], field.value == arguments[1])
+    && ["input", "change"].every(name => field.dispatchEvent(new Event(name))))(document.querySelector(arguments[0]))"""
 LOCAL = {"listen": ("127.0.0.1", 0)}
 
 
@@ -78,6 +80,11 @@ async def browsing() -> AsyncIterator[Browser]:
 async def click(browser: Browser, selector: str, text: str) -> None:
     """Click the first such element with this text, as soon as there is one."""
     await browser.until(CLICK, selector, text)
+
+
+async def enter(browser: Browser, selector: str, value: str) -> None:
+    """Sets the value of the search or of a picker, as a user would."""
+    await browser.until(ENTER, selector, value)
 
 
 def pod(name: str, **annotations: str) -> Pod:
@@ -118,7 +125,7 @@ async def test_a_browser_follows_the_cluster() -> None:
         await browser.press("/")
         await browser.press("nothing")
         await browser.until("!document.querySelector('#empty').hidden")
-        await browser.run("document.querySelector('#search').value = ''")
+        await enter(browser, "#search", "")
         await browser.press("crash")
         await browser.until(f"{ROWS}.length == 1")
         await browser.press("Enter")
@@ -148,7 +155,7 @@ async def test_a_browser_follows_the_cluster() -> None:
         assert await browser.run("return document.querySelector('#details').hidden")
 
         # The nodes, and the pod on one of them.
-        await browser.run("document.querySelector('#search').value = ''")
+        await enter(browser, "#search", "")
         await click(browser, "#views button", "Nodes")
         await browser.until(f"{ROWS}.join() == 'node-00,node-10'")
         assert await browser.run(PRESS, {"key": "Home"}) == "taken"
@@ -268,9 +275,7 @@ async def test_a_custom_resource_has_its_columns_its_yaml_and_its_dependents() -
             f"{ROWS}.join() == arguments[0]", f"blogdefault{HOSTILE},otherkube-system{HOSTILE}"
         )
 
-        await browser.until(TEXT, "#namespace", "default")
-        picker = "document.querySelector('#namespace')"
-        await browser.run(f"{picker}.value = 'default'; {picker}.dispatchEvent(new Event('change'))")
+        await enter(browser, "#namespace", "default")
         await browser.until(f"{ROWS}.join() == arguments[0]", f"blogdefault{HOSTILE}")
 
         await click(browser, "#list [role=option]", "blog")
@@ -400,6 +405,20 @@ REQUESTS = {
 }
 
 
+async def test_a_websocket_needs_the_token_and_can_only_watch() -> None:
+    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, aiohttp.ClientSession() as http:
+        url, token = page.link.split("/#token=")
+        async with http.ws_connect(f"{url}/api/v1/nodes?watch=true", protocols=[f"bearer.{token}"]) as socket:
+            assert (await socket.receive_json())["object"]["rows"][0]["cells"][0] == "node-0"
+        for path, given, status in (
+            ("/api/v1/nodes?watch=true", "wrong", 401),
+            ("/api/v1/secrets?watch=true", token, 405),
+            ("/api/v1/namespaces/default/pods/web/exec", token, 405),
+        ):
+            with pytest.raises(aiohttp.WSServerHandshakeError, match=str(status)):
+                await http.ws_connect(url + path, protocols=[f"bearer.{given}"])
+
+
 async def test_only_the_page_can_read_and_nothing_can_write() -> None:
     async with Cluster(**LOCAL) as cluster, serving(cluster) as page, aiohttp.ClientSession() as http:
         url, token = page.link.split("/#token=")
@@ -445,17 +464,26 @@ FOLLOW_WATCHES = """
 const [outcomes] = arguments, requests = [], original = setTimeout;
 let now = 0;
 const skipPause = (wake, pause) => { now += pause; wake(); };
-window.fetch = async path => {
-    const query = new URL(path, location).searchParams;
-    requests.push([now, query.get("resourceVersion") ?? "list"]);
+const begin = path => {
+    requests.push([now, new URL(path, location).searchParams.get("resourceVersion") ?? "list"]);
     now += 70;
-    const metadata = { resourceVersion: String(now) };
-    if (!query.has("watch")) return Response.json({ metadata });
-    const outcome = outcomes.shift();
-    if (outcome === "unreachable") throw new TypeError();
-    if (outcome === "event") return Response.json({ type: "ADDED", object: { rows: [{ object: { metadata } }] } });
-    if (outcome === "expired") return Response.json({ type: "ERROR", object: { code: 410 } });
-    return new Response("", { status: outcome });
+    return { resourceVersion: String(now) };
+};
+window.fetch = async path => outcomes.length ? Response.json({ metadata: begin(path) }) : new Response("", { status: 401 });
+window.WebSocket = class {
+    close() {}
+    constructor(path) {
+        const metadata = begin(path), outcome = outcomes.shift();
+        const events = {
+            event: { type: "ADDED", object: { rows: [{ object: { metadata } }] } },
+            expired: { type: "ERROR", object: { code: 410 } },
+            failed: { type: "ERROR", object: { code: 500 } },
+        };
+        queueMicrotask(() => {
+            if (outcome in events) this.onmessage({ data: JSON.stringify(events[outcome]) });
+            this.onclose({ wasClean: outcome in events });
+        });
+    }
 };
 return import(new URL("follow.js", location))
     .then(({ follow }) => {
@@ -467,7 +495,7 @@ return import(new URL("follow.js", location))
 """
 
 
-def predict_requests(outcomes: list[str | int]) -> list[list]:
+def predict_requests(outcomes: list[str]) -> list[list]:
     """Returns the millisecond and the resource version of each request. A response takes 70 ms."""
     requests, now, failures, version = [], 0, 0, None
     for outcome in outcomes:
@@ -482,7 +510,7 @@ def predict_requests(outcomes: list[str | int]) -> list[list]:
         else:
             now += min(250 * 2**failures, 10_000)
             failures += 1
-        if outcome in ("expired", 410):
+        if outcome == "expired":
             version = None
     return requests
 
@@ -493,7 +521,7 @@ async def test_the_pause_before_a_watch_reconnects_doubles_until_an_event_arrive
         await browser.open(page.link.partition("#")[0])  # without a token, the page itself sends no request
         for seed in list_seeds():
             outcomes = [
-                *random.Random(seed).choices(["event", "unreachable", "expired", 410, 503], k=30),
-                401,
+                *random.Random(seed).choices(["event", "unreachable", "expired", "failed"], k=30),
+                "expired",  # the list that follows is refused, which ends the run
             ]
             assert await browser.run(FOLLOW_WATCHES, outcomes) == predict_requests(outcomes), f"seed {seed}"

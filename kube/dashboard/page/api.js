@@ -1,18 +1,25 @@
 // Read-only access to the cluster's API.
 
+import { reportDenial } from "./connection.js";
+
 export const TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io";
 const STORED = "token";
+const TOKEN_IN_LINK = /^#token=([\w=-]+)$/;
+
+let token;
 
 /**
- * Moves the token from the URL to this tab's session storage. Returns whether the tab has a token.
+ * Takes the token out of the address, or else from another tab. Returns whether there is one. Local storage belongs
+ * to this host and port alone, whereas a cookie would reach all ports.
  */
 export function takeToken() {
-  const found = /^#token=([\w=-]+)$/.exec(location.hash);
-  if (found) {
-    sessionStorage.setItem(STORED, found[1]);
-    history.replaceState(null, "", location.pathname);
-  }
-  return sessionStorage.getItem(STORED) !== null;
+  const found = TOKEN_IN_LINK.exec(location.hash);
+  if (found) history.replaceState(null, "", location.pathname + location.search);
+  token = found?.[1] ?? localStorage.getItem(STORED);
+  // A link that differs only in its fragment does not load the page again.
+  addEventListener("hashchange", () => TOKEN_IN_LINK.test(location.hash) && location.reload());
+  addEventListener("storage", ({ key }) => key === STORED && location.reload());
+  return token !== null;
 }
 
 export class Refused extends Error {
@@ -22,10 +29,15 @@ export class Refused extends Error {
   }
 }
 
+/** Whether a request failed because the cluster is unreachable. That says nothing about its objects. */
+export const isOutage = (error) => !(error instanceof Refused) || error.status === 503;
+
 /** Returns the response to a GET. Throws Refused with the server's message. */
 export async function read(path, { accept = "application/json", signal } = {}) {
-  const headers = { Accept: accept, Authorization: `Bearer ${sessionStorage.getItem(STORED)}` };
+  const headers = { Accept: accept, Authorization: `Bearer ${token}` };
   const answer = await fetch(path, { headers, signal });
+  if (answer.status === 401) reportDenial();
+  else localStorage.setItem(STORED, token); // only now, so that a wrong link does not lock out the other tabs
   if (answer.ok) return answer;
   const text = await answer.text();
   let message = text;
@@ -37,26 +49,33 @@ export async function read(path, { accept = "application/json", signal } = {}) {
   throw new Refused(answer.status, message);
 }
 
-/** Yields the lines of a stream, in batches as they arrive. */
-export async function* lines(answer) {
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (;;) {
-    const { value, done } = await reader.read();
-    if (done) break;
-    const parts = (rest + value).split("\n");
-    rest = parts.pop();
-    if (parts.length) yield parts;
-  }
-  if (rest) yield [rest];
+/**
+ * Passes each event of a watch to `onEvent`, until the server ends it. Rejects if it fails, or if `onEvent` throws.
+ * It uses a WebSocket, because all tabs together get only six HTTP connections to a server.
+ */
+export function watchEvents(path, onOpen, onEvent) {
+  return new Promise((resolve, reject) => {
+    const address = new URL(path, location).href.replace(/^http/, "ws");
+    const socket = new WebSocket(address, `bearer.${token}`);
+    socket.onopen = onOpen;
+    socket.onclose = ({ wasClean }) => (wasClean ? resolve() : reject(new Error("the connection is broken")));
+    socket.onmessage = ({ data }) => {
+      try {
+        onEvent(JSON.parse(data));
+      } catch (error) {
+        reject(error);
+        socket.close();
+      }
+    };
+  });
 }
 
 const SHORTEST_PAUSE = 1500;
 const LONGEST_PAUSE = 10_000;
 
 /**
- * Calls `step` repeatedly while the page is visible, until the signal aborts. A browser opens only six
- * connections per server, so the page can't watch everything. A slow step lengthens the pause, unless it is fixed.
+ * Calls `step` repeatedly while the page is visible, until the signal aborts. A slow step lengthens the pause,
+ * unless it is fixed.
  */
 export async function poll(signal, step, fixedPause) {
   while (!signal.aborted) {
@@ -64,6 +83,18 @@ export async function poll(signal, step, fixedPause) {
     // The page header shows when the cluster is unreachable, and the next step retries.
     if (!document.hidden) await step().catch(() => {});
     const pause = Math.max(SHORTEST_PAUSE, Math.min(LONGEST_PAUSE, 5 * (performance.now() - began)));
-    await new Promise((resolve) => setTimeout(resolve, fixedPause ?? pause));
+    await sleep(fixedPause ?? pause);
   }
+}
+
+/** Ends early when the user returns to the tab, whose timers the browser has slowed down. */
+function sleep(milliseconds) {
+  return new Promise((resolve) => {
+    function wake() {
+      document.removeEventListener("visibilitychange", wake);
+      resolve();
+    }
+    document.addEventListener("visibilitychange", wake);
+    setTimeout(wake, milliseconds);
+  });
 }

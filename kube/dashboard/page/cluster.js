@@ -1,5 +1,6 @@
 // The page's copy of the cluster state. Watches update it, and it is drawn at most once per frame.
 
+import { reportConnection } from "./connection.js";
 import { sortable } from "./dom.js";
 import { follow } from "./follow.js";
 import { amounts, requests } from "./load.js";
@@ -13,6 +14,8 @@ const MOST_EVENTS = 10_000;
 export const pods = new Map();
 export const nodes = new Map();
 export const events = new Map();
+/** Those of the three maps that have not been listed yet. */
+export const loading = new Set([pods, nodes, events]);
 const onNode = new Map();
 
 let changed = () => {};
@@ -27,21 +30,18 @@ export const podsByUid = (uids) => uids.map((uid) => pods.get(uid)).filter(Boole
 /** Compares two events. Their ages are rounded, so they can't give the order. */
 export const newestFirst = (one, other) => other.seen - one.seen || other.version - one.version;
 
-/** The newest events of an object. */
-export function eventsOf({ kind, namespace, name }, most) {
-  const object = `${kind.toLowerCase()}/${name}`;
-  const where = namespace || "default";
-  const found = [...events.values()].filter((each) => each.name === object && each.namespace === where);
-  return found.sort(newestFirst).slice(0, most);
+/** The newest events of an object, without those of an earlier or later one that has the same name. */
+export function eventsOf({ kind, namespace = "", name, uid }, most) {
+  function isAboutIt({ about }) {
+    if (about.uid && uid) return about.uid === uid;
+    return about.kind === kind && about.name === name && (about.namespace ?? "") === namespace;
+  }
+  return [...events.values()].filter(isAboutIt).sort(newestFirst).slice(0, most);
 }
 
-/**
- * Starts watching nodes, pods and events. `onChange` is called after changes, and `onConnection` with
- * whether the cluster is reachable.
- */
-export function start(onChange, onConnection) {
+/** Starts watching nodes, pods and events. `onChange` is called after changes. */
+export function start(onChange) {
   changed = onChange;
-  const broken = new Set();
   const kinds = [
     ["nodes", nodes, node, { includeObject: "Object" }],
     ["pods", pods, pod, { includeObject: "Object" }],
@@ -61,13 +61,10 @@ export function start(onChange, onConnection) {
         },
         keepOnly(uids) {
           for (const uid of items.keys()) if (!uids.has(uid)) drop(items, uid);
+          loading.delete(items);
           changed();
         },
-        connected(is) {
-          if (is) broken.delete(plural);
-          else broken.add(plural);
-          onConnection(broken.size === 0);
-        },
+        connected: (works) => reportConnection(plural, works),
       }),
     ),
   );
@@ -108,7 +105,7 @@ function podHealth(word, isReady) {
   return WAITING.test(word) ? "waiting" : "failing";
 }
 
-function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec, status }) {
+function pod(row, { metadata: { uid, name, namespace, labels, creationTimestamp }, spec, status }) {
   // The table has what the kubelet reported last: on a lost node a pod stays "1/1 Running". Only the
   // condition Ready says whether it gets traffic.
   const isReady = status.conditions?.some((each) => each.type === "Ready" && each.status === "True");
@@ -124,6 +121,7 @@ function pod(row, { metadata: { uid, name, namespace, creationTimestamp }, spec,
     uid,
     name,
     namespace,
+    labels,
     node,
     health,
     status: word,
@@ -145,6 +143,7 @@ function node(row, { metadata: { uid, name, labels, creationTimestamp }, spec, s
     kind: "Node",
     uid,
     name,
+    labels,
     health,
     status: row.Status,
     zone,
@@ -168,13 +167,22 @@ function lastSeen({ metadata, series, lastTimestamp, eventTime }) {
   return Math.abs(exact - time) < 1e6 ? exact : time;
 }
 
+/** A kubelet gives its node's name in place of the uid. */
+function involved({ kind, apiVersion = "", namespace, name, uid }) {
+  const group = apiVersion.includes("/") ? apiVersion.split("/")[0] : "";
+  return { kind, group, namespace, name, uid: uid === name ? undefined : uid };
+}
+
 function event(row, object) {
-  const { uid, namespace, resourceVersion } = object.metadata;
+  const { uid, name, namespace, labels, resourceVersion } = object.metadata;
   return {
     kind: "Event",
     uid,
     namespace,
-    name: row.Object,
+    name,
+    labels,
+    title: row.Object,
+    about: involved(object.involvedObject),
     health: row.Type === "Normal" ? "running" : "failing",
     reason: row.Reason,
     message: row.Message.trim(),

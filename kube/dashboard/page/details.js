@@ -1,11 +1,12 @@
 // The details panel for one object.
 
-import { read } from "./api.js";
+import { isOutage, poll, read } from "./api.js";
 import { events, eventsOf, nodes, pods, podsOf } from "./cluster.js";
 import { age, byName, count, isKnown, make, setText } from "./dom.js";
-import { explanation } from "./explanation.js";
-import { log } from "./log.js";
+import { explanation, finding } from "./explanation.js";
+import { logSection } from "./log.js";
 import { objectSections } from "./object.js";
+import { go, linkTo, open } from "./place.js";
 import { serviceSection } from "./services.js";
 import { hasPods, mergedLogs } from "./workload.js";
 
@@ -15,36 +16,34 @@ const panel = document.getElementById("details");
 
 const WATCHED = { Pod: pods, Node: nodes, Event: events };
 
+/** The object, as it was last seen. */
 let shown = null;
-let followLog;
+/** Its kind if the page has it from a watch, and otherwise "Other". */
+let type;
+/** Ends the requests for the object. They go by name, so they must end when it is deleted. */
 let ending = new AbortController();
 
-/** The kind of an object that the page watches, and "Other" for the rest. */
-const typeOf = (item) => ("group" in item ? "Other" : item.kind);
+function findWatched({ kind, group, namespace = "", name, uid }) {
+  const items = group ? undefined : WATCHED[kind];
+  if (uid) return items?.get(uid);
+  return [...(items?.values() ?? [])].find((each) => each.name === name && (each.namespace ?? "") === namespace);
+}
 
-export function openDetails(item) {
-  item = pods.get(item.uid) ?? nodes.get(item.uid) ?? item;
-  if (typeOf(item) === "Event") item = involved(item) ?? item;
+/** `object` has a kind, a group, a namespace, a name and perhaps a uid. */
+export function openDetails(object) {
+  const watched = findWatched(object);
   ending.abort();
   ending = new AbortController();
-  shown = item;
-  decision = null;
+  shown = watched ?? object;
+  type = watched?.kind ?? "Other";
   const close = make("button", { className: "close", title: "Close (Esc)", ariaLabel: "Close" }, "×");
-  close.addEventListener("click", closeDetails);
-  panel.replaceChildren(
-    make("header", {}, make("h2", {}, item.name), close, make("p", { className: "facts" })),
-    ...PARTS[typeOf(item)](item),
-  );
+  close.addEventListener("click", () => go({ open: "" }));
+  const lines = ["facts", "successor"].map((className) => make("p", { className }));
+  const header = make("header", {}, make("h2", {}, shown.title ?? shown.name), close, lines);
+  panel.replaceChildren(header, ...PARTS[type](shown));
   panel.hidden = false;
   panel.scrollTop = 0;
   refreshDetails();
-}
-
-/** The pod or node that an event is about, if it still exists. */
-function involved({ name: object, namespace }) {
-  const [kind, name] = object.split("/");
-  const isIt = (each) => each.name === name && (kind === "node" || each.namespace === namespace);
-  return [...({ pod: pods, node: nodes }[kind]?.values() ?? [])].find(isIt);
 }
 
 export function closeDetails() {
@@ -58,42 +57,73 @@ export function closeDetails() {
 /** Updates the panel with the current state of its object. */
 export function refreshDetails() {
   if (!shown) return;
-  const type = typeOf(shown);
-  const now = type === "Other" ? shown : (WATCHED[type].get(shown.uid) ?? { ...shown, status: "deleted" });
-  const isNew = ["status", "ready", "restarts", "node"].some((name) => now[name] !== shown[name]);
-  shown = now;
-  showFacts();
-  if (isNew && type === "Pod") {
-    explain(now);
-    if (!/^(Terminating|deleted)$/.test(now.status)) followLog(); // otherwise its last lines stay
+  if (shown.status !== "deleted") {
+    const watched = findWatched(shown);
+    if (watched && type === "Other") return openDetails(shown); // its list has arrived
+    if (watched) shown = watched;
+    else if (type !== "Other") markDeleted();
   }
+  showFacts();
+  if (shown.status === "deleted") showSuccessor(findWatched({ ...shown, uid: "" }));
   if (type === "Node") showNode();
   if (type !== "Event") showEvents();
+}
+
+/** Takes what the server has under the object's name: a description, or null. */
+function onRead(found) {
+  if (!found || (shown.uid && shown.uid !== found.uid)) {
+    markDeleted();
+    showSuccessor(found);
+  } else if (type === "Other" && !shown.time) {
+    const { group, namespace, uid, created } = found;
+    const isGroupNew = shown.group !== group;
+    shown = { ...shown, group, namespace, uid, time: Date.parse(created) };
+    if (isGroupNew) openDetails(shown); // a workload has more sections
+  }
+  refreshDetails();
+}
+
+function markDeleted() {
+  ending.abort();
+  shown = { ...shown, status: "deleted" };
+  for (const section of panel.querySelectorAll(".conditions, .family, .addresses, .pods")) section.hidden = true;
+  if (type === "Pod") explainDeletion(shown, panel.querySelector(".why")).catch(() => {});
+}
+
+async function explainDeletion({ namespace, name }, section) {
+  section.replaceChildren(make("p", {}, "The pod is deleted."));
+  const { pod, deleted } = await (await read(`why?${new URLSearchParams({ namespace, name: `pod/${name}` })}`)).json();
+  if (!pod) section.replaceChildren(...deleted.map(finding)); // otherwise the answer is about a new pod
+}
+
+function showSuccessor(found) {
+  const line = panel.querySelector(".successor");
+  if (found && !isKnown(line, [found.uid]))
+    line.replaceChildren(linkTo({ ...shown, uid: found.uid }, `A new ${shown.kind} has this name.`));
 }
 
 function showFacts() {
   const { kind, group, namespace, node, health, status, ready, time, zone, version, address, reason } = shown;
   const facts = panel.querySelector(".facts");
-  facts.dataset.health = status === "deleted" ? "completed" : group === undefined ? health : "unknown";
+  const isDeleted = status === "deleted";
+  facts.dataset.health = isDeleted ? "completed" : (health ?? "unknown");
   const texts = {
-    Pod: [`${ready} ready`, namespace, node && `on ${node}`, shown.simulated && "simulated"],
+    Pod: [!isDeleted && `${ready} ready`, namespace, node && `on ${node}`, shown.simulated && "simulated"],
     Node: [zone, version, address],
     Event: [reason, namespace],
     Other: [kind, group, namespace],
-  }[typeOf(shown)];
-  setText(facts, [status, ...texts, time && age(time)].filter(Boolean).join(" · "));
+  }[type];
+  setText(facts, [status, ...texts, !isDeleted && time && age(time)].filter(Boolean).join(" · "));
 }
 
-const sections = (item) => objectSections(item, openDetails, ending.signal);
+const sections = (item) => objectSections(item, onRead, ending.signal);
 
 function podParts(pod) {
   const why = make("section", { className: "why", ariaLabel: "Why" });
-  const logs = make("section", { className: "log", ariaLabel: "Log" });
   const placement = make("section", { className: "placement", ariaLabel: "Scheduling" });
   const { family, yaml } = sections(pod);
-  explain(pod, [why, placement]);
-  followLog = log(logs, pod, ending.signal);
-  return [why, logs, eventSection(), family, placement, yaml];
+  followExplanation(pod, [why, placement], ending.signal);
+  return [why, logSection(pod, ending.signal), eventSection(), family, placement, yaml];
 }
 
 function otherParts(item) {
@@ -109,9 +139,10 @@ function workloadParts(item) {
   return [serviceSection(item, ending.signal), members, logs];
 }
 
-/** For an event about another kind of object, or about a deleted object. */
-function eventParts({ message }) {
-  return [make("section", { ariaLabel: "Message" }, make("p", { className: "text" }, message))];
+function eventParts(event) {
+  const { message, about, title } = event;
+  const lines = [make("p", { className: "text" }, message), make("p", {}, "About ", linkTo(about, title))];
+  return [make("section", { ariaLabel: "Message" }, lines), sections(event).yaml];
 }
 
 const PARTS = { Pod: podParts, Node: nodeParts, Event: eventParts, Other: otherParts };
@@ -141,27 +172,23 @@ function showEvents() {
   section.replaceChildren(make("h3", {}, "Events"), make("div", { className: "happened" }, rows.flat()));
 }
 
-/** The scheduling decision for the displayed pod. It is cached, because it never changes. */
-let decision = null;
-let questions = 0;
-
-async function explain(pod, places = panel.querySelectorAll(".why, .placement")) {
-  const [section] = places;
-  const { signal } = ending;
-  const question = ++questions;
-  section.ariaBusy = true;
-  try {
-    const query = new URLSearchParams({ namespace: pod.namespace, name: `pod/${pod.name}` });
-    if (decision) query.set("decision", "known");
-    const answer = await (await read(`why?${query}`, { signal })).json();
-    if (question !== questions) return; // the pod has changed again
-    answer.decision ??= decision;
-    if (pod.node) decision = answer.decision;
-    explanation(answer).forEach((parts, index) => places[index].replaceChildren(...parts));
-  } catch (error) {
-    if (!signal.aborted) section.replaceChildren(make("p", {}, error.message));
-  }
-  section.ariaBusy = false;
+/** The answer depends on nodes, volumes and other pods too, so no change of the pod shows when it is outdated. */
+function followExplanation({ namespace, name }, places, signal) {
+  /** It never changes once the pod has a node. */
+  let decision = null;
+  poll(signal, async () => {
+    const query = new URLSearchParams({ namespace, name: `pod/${name}`, ...(decision && { decision: "known" }) });
+    try {
+      const answer = await (await read(`why?${query}`, { signal })).json();
+      answer.decision ??= decision;
+      if (answer.pod?.node) decision = answer.decision;
+      if (isKnown(places[0], [JSON.stringify([answer.pod?.findings, answer.pod?.notes, answer.decision])])) return;
+      explanation(answer).forEach((parts, index) => places[index].replaceChildren(...parts));
+    } catch (error) {
+      if (isOutage(error) || isKnown(places[0], [error.message])) return;
+      places[0].replaceChildren(make("p", {}, error.message));
+    }
+  });
 }
 
 function nodeParts(node) {
@@ -194,7 +221,7 @@ function showPods(section, members) {
   const buttons = found.slice(0, MOST_PODS).map((pod) => {
     const button = make("button", {}, `${pod.namespace} / ${pod.name}`);
     button.dataset.health = pod.health;
-    button.addEventListener("click", () => openDetails(pod));
+    button.addEventListener("click", () => open(pod));
     return button;
   });
   section.replaceChildren(make("h3", {}, count(found.length, "pod")), ...buttons);

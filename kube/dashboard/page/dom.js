@@ -21,9 +21,16 @@ const UNITS = [
   [1, "s"],
 ];
 
+let frozenAt = null;
+
+/** Stops all ages at a timestamp, or lets them count again after null. */
+export function freezeAges(moment) {
+  frozenAt = moment;
+}
+
 /** The time since a timestamp, in its largest unit, such as 5m. */
 export function age(moment) {
-  const seconds = Math.max(0, Math.floor((Date.now() - moment) / 1000));
+  const seconds = Math.max(0, Math.floor(((frozenAt ?? Date.now()) - moment) / 1000));
   const [size, unit] = UNITS.find(([each]) => seconds >= 2 * each) ?? [1, "s"];
   return `${Math.floor(seconds / size)}${unit}`;
 }

@@ -1,6 +1,6 @@
 // Lists and watches one resource. The server sends the objects as table rows, with kubectl's columns.
 
-import { lines, read, Refused, TABLE } from "./api.js";
+import { read, Refused, TABLE, watchEvents } from "./api.js";
 
 const PAGE = 2500;
 const GONE = 410;
@@ -40,27 +40,20 @@ export async function follow(plural, options) {
     keepOnly(uids);
   }
 
-  async function watch() {
+  function watch() {
     const query = new URLSearchParams({ watch: true, allowWatchBookmarks: true, resourceVersion: version });
     query.set("includeObject", includeObject);
-    const answer = await read(`api/v1/${plural}?${query}`, { accept: TABLE });
-    connected(true);
-    for await (const portion of lines(answer)) {
-      const changed = [];
-      for (const line of portion) {
-        const { type, object } = JSON.parse(line);
-        if (type === "ERROR") throw new Refused(object.code, object.message);
-        for (const each of rows(object)) {
-          version = each.metadata.resourceVersion;
-          if (type === "DELETED") {
-            take(changed.splice(0)); // these changes preceded the deletion
-            remove(each.metadata.uid);
-          } else if (type !== "BOOKMARK") changed.push(each);
-        }
-      }
-      take(changed);
-      pause = SHORTEST_PAUSE;
+    return watchEvents(`api/v1/${plural}?${query}`, () => connected(true), apply);
+  }
+
+  function apply({ type, object }) {
+    if (type === "ERROR") throw new Refused(object.code, object.message);
+    for (const each of rows(object)) {
+      version = each.metadata.resourceVersion;
+      if (type === "DELETED") remove(each.metadata.uid);
+      else if (type !== "BOOKMARK") take([each]);
     }
+    pause = SHORTEST_PAUSE;
   }
 
   for (;;) {
@@ -70,7 +63,7 @@ export async function follow(plural, options) {
     } catch (error) {
       if (error.status === 401) throw error;
       if (error.status === GONE) version = undefined;
-      connected(false);
+      else connected(false);
       await new Promise((resolve) => setTimeout(resolve, pause));
       pause = Math.min(pause * 2, LONGEST_PAUSE);
     }

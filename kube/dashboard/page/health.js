@@ -1,9 +1,12 @@
 // The cluster's health: the mark in the page's header, and the list in the Control plane tab.
 
 import { poll, read } from "./api.js";
+import { reportConnection } from "./connection.js";
 import { count, make, setText, update } from "./dom.js";
+import { linkTo } from "./place.js";
 
 const TIMEOUT = 10_000;
+const TABLE_BY_AREA = { store: "members", components: "actors", "your code": "actors" };
 const COLOUR_BY_STATUS = { healthy: "running", unhealthy: "failing", "not checked": "completed" };
 
 function showMark(status, text, title) {
@@ -14,8 +17,21 @@ function showMark(status, text, title) {
 }
 
 const drawLine = (status, ...text) => make("li", { "data-health": COLOUR_BY_STATUS[status] }, text);
-const drawCheck = ({ name, status, detail }) =>
-  drawLine(status, make("span", { className: "verdict" }, status), " ", make("b", {}, name), `: ${detail}`);
+
+function drawCheck(check) {
+  const verdict = make("span", { className: "verdict" }, check.status);
+  return drawLine(check.status, verdict, " ", make("b", {}, linkToCause(check)), `: ${check.detail}`);
+}
+
+/** A cause leads to its object, or to the table that has its part. The host and the log have neither. */
+function linkToCause({ area, name }) {
+  const workload = /^([A-Z]\w*) (?:(\S+)\/)?(\S+)$/.exec(name);
+  if (area === "workloads" && workload)
+    return linkTo({ kind: workload[1], namespace: workload[2] ?? "default", name: workload[3] }, name);
+  if (area === "nodes" && name.startsWith("node ")) return linkTo({ kind: "Node", name: name.slice(5) }, name);
+  const table = name === "watches" ? "watches" : TABLE_BY_AREA[area];
+  return table ? make("a", { href: `#${table}` }, name) : name;
+}
 
 function drawChecks(checks, total) {
   const lines = checks.map(drawCheck);
@@ -24,6 +40,7 @@ function drawChecks(checks, total) {
 }
 
 export function showHealth({ status, total, unhealthy, unchecked, checks }) {
+  reportConnection("health", true);
   const passed = checks.filter((check) => check.status === "healthy");
   const others = checks.filter((check) => check.status !== "healthy");
   const findings = drawChecks(others, unhealthy + unchecked);
@@ -37,6 +54,7 @@ export function showHealth({ status, total, unhealthy, unchecked, checks }) {
 }
 
 export function showSilence(reason) {
+  reportConnection("health", false);
   const text =
     `The cluster does not respond: ${reason}. The program's log says whether a call blocks its event loop, or it ` +
     "has too many open files. If it has restarted, open its new link.";

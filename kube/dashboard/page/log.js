@@ -1,70 +1,62 @@
-// The log of a pod's container, followed while its panel is open.
+// The log of a pod's container, kept up to date while its panel is open.
 
-import { lines, read } from "./api.js";
-import { make } from "./dom.js";
+import { isOutage, poll, read } from "./api.js";
+import { isKnown, make } from "./dom.js";
 
-const FIRST = 200;
-const MOST = 2000;
+const TAIL_LINES = 1000;
+const PAUSE = 1000;
 
 const hasFailed = ({ state, restartCount, ready }) => !ready && (state.terminated?.exitCode ?? restartCount) > 0;
 
-/** Returns a function to call when the pod has changed: a restarted container has a new log. */
-export function log(section, { namespace, name }, signal) {
+/** Returns a section that updates until the signal aborts. If the pod or the cluster is gone, its last lines stay. */
+export function logSection({ namespace, name, uid }, signal) {
   const path = `api/v1/namespaces/${namespace}/pods/${name}`;
   const choice = make("select", { ariaLabel: "Container" });
   const output = make("pre", { role: "log", tabIndex: 0 });
-  section.replaceChildren(make("header", {}, make("h3", {}, "Log"), choice), output);
+  const header = make("header", {}, make("h3", {}, "Log"), choice);
+  const section = make("section", { className: "log", ariaLabel: "Log", hidden: true }, header, output);
   let chosen;
-  let ending = new AbortController();
 
-  async function follow() {
-    ending.abort();
-    ending = new AbortController();
-    const both = AbortSignal.any([signal, ending.signal]);
-    let spec, status;
-    try {
-      ({ spec, status } = await (await read(path, { signal: both })).json());
-    } catch {
-      return; // the pod was deleted, so keep its last lines
-    }
-    section.hidden = !spec.nodeName;
-    if (section.hidden) return;
+  async function refresh() {
+    const { metadata, spec, status } = await (await read(path, { signal })).json();
+    if (metadata.uid !== uid || !spec.nodeName) return;
     const statuses = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
-    choice.replaceChildren();
-    for (const { name: container } of [...spec.containers, ...(spec.initContainers ?? [])]) {
-      choice.append(make("option", { value: container }, container));
-      if (statuses.find((each) => each.name === container)?.restartCount)
-        choice.append(make("option", { value: `${container} previous` }, `${container}, previous run`));
+    showContainers(choice, spec, statuses);
+    const shown = (choice.value = chosen ?? (statuses.find(hasFailed) ?? spec.containers[0]).name);
+    const [container, previous] = shown.split(" ");
+    const query = new URLSearchParams({ container, tailLines: TAIL_LINES, previous: Boolean(previous) });
+    let text;
+    try {
+      text = (await (await read(`${path}/log?${query}`, { signal })).text()) || "The log is empty.";
+    } catch (error) {
+      const isEnding = metadata.deletionTimestamp || error.status === 404;
+      if (isOutage(error) || isEnding) return;
+      text = error.message;
     }
-    choice.value = chosen ?? (statuses.find(hasFailed) ?? spec.containers[0]).name;
-    const [container, previous] = choice.value.split(" ");
-    const query = new URLSearchParams({ container, tailLines: FIRST, [previous ?? "follow"]: true });
-    print(output, `${path}/log?${query}`, both);
+    section.hidden = false;
+    if (shown === choice.value) print(output, text);
   }
 
   choice.addEventListener("change", () => {
     chosen = choice.value;
-    follow();
+    print(output, "…");
   });
-  follow();
-  return follow;
+  poll(signal, refresh, PAUSE);
+  return section;
 }
 
-async function print(output, path, signal) {
-  let kept = [];
-  const show = (text) => {
-    const isAtEnd = output.scrollTop + output.clientHeight >= output.scrollHeight - 4;
-    output.textContent = text;
-    if (isAtEnd) output.scrollTop = output.scrollHeight;
-  };
-  show("");
-  try {
-    for await (const portion of lines(await read(path, { signal }))) {
-      kept = [...kept, ...portion].slice(-MOST);
-      show(kept.join("\n"));
-    }
-    if (!kept.length) show("The log is empty.");
-  } catch (error) {
-    if (!signal.aborted) show(error.message);
-  }
+function showContainers(choice, { containers, initContainers = [] }, statuses) {
+  const options = [...containers, ...initContainers].flatMap(({ name }) => {
+    const hasRestarted = statuses.find((each) => each.name === name)?.restartCount;
+    return hasRestarted ? [[name, name], [`${name} previous`, `${name}, previous run`]] : [[name, name]];
+  });
+  if (isKnown(choice, options)) return;
+  choice.replaceChildren(...options.map(([value, text]) => make("option", { value }, text)));
+}
+
+function print(output, text) {
+  if (isKnown(output, [text])) return;
+  const isAtEnd = output.scrollTop + output.clientHeight >= output.scrollHeight - 4;
+  output.textContent = text;
+  if (isAtEnd) output.scrollTop = output.scrollHeight;
 }

@@ -1,102 +1,112 @@
-// The page's entry point and state: the current view, the search, and the open panel.
+// The page's entry point. It draws the view, the search and the panel that the address names.
 
 import { poll, read, TABLE, takeToken } from "./api.js";
-import { HEALTH, start } from "./cluster.js";
+import { HEALTH, loading, start } from "./cluster.js";
+import { reportDenial } from "./connection.js";
 import { followControlPlane } from "./control_plane.js";
 import { closeDetails, openDetails, refreshDetails } from "./details.js";
 import { isKnown, make, setText } from "./dom.js";
 import { followHealth } from "./health.js";
 import { NodeMap } from "./map.js";
-import { followKinds, followTable } from "./resources.js";
+import { followPlace, go, open, parseObject, readPlace } from "./place.js";
+import { followKinds } from "./resources.js";
 import { followServices } from "./services.js";
 import { VIEWS } from "./views.js";
 import { VirtualList } from "./virtual_list.js";
-
-const STORED_TAB = "tab";
 
 const element = (id) => document.getElementById(id);
 const search = element("search");
 const picker = element("namespace");
 const list = new VirtualList(element("list"));
-const map = new NodeMap(element("map"), openDetails);
+const map = new NodeMap(element("map"), open);
 const tabs = {};
 const filters = {};
 
+let place = {};
 let tab;
 let view;
-let order;
-let only = "";
-/** The kind that the Resources tab shows. */
-let kind;
+let namespaces = [];
 let polls = new AbortController();
 
-function showTab(name) {
-  tab = name;
-  sessionStorage.setItem(STORED_TAB, name);
-  for (const [each, button] of Object.entries(tabs)) button.setAttribute("aria-pressed", each === name);
-  element("kinds").hidden = name !== "resources";
-  element("map").hidden = element("legend").hidden = name !== "map";
-  element("list").hidden = element("columns").hidden = name === "map";
-  element("control-plane").hidden = name !== "controlPlane";
-  element("overview").hidden = search.disabled = name === "controlPlane";
-  picker.disabled = ["map", "nodes", "controlPlane"].includes(name);
+function showPlace() {
+  const before = place;
+  place = readPlace();
+  if (search.value !== place.search) search.value = place.search;
+  showNamespaces();
+  if (["view", "table", "namespace"].some((field) => place[field] !== before[field])) showTab();
+  if (!place.open) closeDetails();
+  else if (place.open !== before.open) openDetails(parseObject(place.open));
+  draw();
+}
+
+function showTab() {
+  tab = Object.hasOwn(VIEWS, place.view) ? place.view : "pods";
+  for (const [name, button] of Object.entries(tabs)) button.setAttribute("aria-pressed", name === tab);
+  element("kinds").hidden = tab !== "resources";
+  element("map").hidden = element("legend").hidden = tab !== "map";
+  element("list").hidden = element("columns").hidden = tab === "map";
+  element("control-plane").hidden = tab !== "controlPlane";
+  element("overview").hidden = search.disabled = tab === "controlPlane";
+  picker.disabled = ["map", "nodes", "controlPlane"].includes(tab);
   polls.abort();
   polls = new AbortController();
-  showView(VIEWS[name]);
-  if (name === "controlPlane") {
-    closeDetails();
-    followControlPlane(element("control-plane"), polls.signal);
-  } else if (hasToken) {
-    followHealth(polls.signal);
-  }
-  if (name === "services") followServices(picker.value, showTable, polls.signal);
-  if (name !== "resources") return;
-  followKinds(element("kinds"), picker.value, showKind, polls.signal);
-  if (kind) followTable(kind, picker.value, showTable, polls.signal);
+  showView(VIEWS[tab]);
+  if (tab === "controlPlane") followControlPlane(element("control-plane"), polls.signal);
+  else followHealth(polls.signal);
+  if (tab === "services") followServices(place.namespace, showTable, polls.signal);
+  if (tab === "resources") followKinds(element("kinds"), place, showTable, polls.signal);
 }
 
-function showKind(chosen) {
-  kind = chosen;
-  showTab("resources");
+function chooseTab(name) {
+  if (name !== tab) go({ view: name, only: "", sort: "", ...(name === "controlPlane" && { open: "" }) });
 }
 
-/** A newer table with the same columns keeps the sort order, the selection and the scroll position. */
+/** A newer table with the same columns keeps the selection and the scroll position. */
 function showTable(table) {
   element("overview").style.setProperty("--widths", table.widths);
-  if (table.id !== view.id) return showView(table);
-  view = table;
+  if (table.id === view.id) view = table;
+  else showView(table);
   draw();
 }
 
 function showView(next) {
   view = next;
-  only = "";
   element("list").setAttribute("aria-label", view.title);
-  const columns = view.columns.map(([title, compare], index) => {
+  const columns = view.columns.map(([title, compare]) => {
     const column = make("button", { disabled: !compare }, title);
-    column.addEventListener("click", () => sortBy(index));
+    column.addEventListener("click", () => go({ sort: title }));
     return column;
   });
   element("columns").className = view.widths ? "resources" : tab;
   element("columns").replaceChildren(...columns);
   element("list").className = view.width ? "tiles" : "";
-  list.show(tab === "map" ? null : { ...view, open: openDetails });
-  sortBy(0);
-}
-
-function sortBy(index) {
-  order = view.columns[index]?.[1];
-  [...element("columns").children].forEach((column, at) => column.setAttribute("aria-pressed", at === index));
-  draw();
+  list.show(tab === "map" ? null : { ...view, open });
 }
 
 const inNamespace = ({ items }) =>
-  [...items.values()].filter(({ namespace }) => !picker.value || !namespace || namespace === picker.value);
+  [...items.values()].filter(({ namespace }) => !place.namespace || !namespace || namespace === place.namespace);
+
+/** A word such as team=payments or team= also matches that label. */
+function toMatcher(word) {
+  const [key, value] = word.split(/==?/);
+  const isLabel = ([name, text]) => name.toLowerCase() === key && (!value || text.toLowerCase() === value);
+  const hasLabel = (labels) => value !== undefined && Object.entries(labels ?? {}).some(isLabel);
+  return ({ text, labels }) => text.includes(word) || hasLabel(labels);
+}
+
+function describeEmptyList(all) {
+  if (view.problem || loading.has(view.items)) return view.problem ?? "…";
+  if (all.length) return "Nothing matches.";
+  return place.namespace && !picker.disabled ? `No objects in the namespace ${place.namespace}.` : "No objects.";
+}
 
 function draw() {
-  const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
+  const matchers = place.search.toLowerCase().split(/[\s,]+/).filter(Boolean).map(toMatcher);
+  const only = Object.hasOwn(view.states, place.only) ? place.only : "";
+  const sorted = Math.max(0, view.columns.findIndex(([title, compare]) => compare && title === place.sort));
+  [...element("columns").children].forEach((column, at) => column.setAttribute("aria-pressed", at === sorted));
   const all = inNamespace(view);
-  const found = all.filter(({ text }) => words.every((word) => text.includes(word)));
+  const found = all.filter((item) => matchers.every((matches) => matches(item)));
   const counts = Object.fromEntries(HEALTH.map((health) => [health, 0]));
   for (const { health } of found) counts[health]++;
   element("filters").hidden = !Object.keys(view.states).length;
@@ -107,26 +117,30 @@ function draw() {
     filters[health].setAttribute("aria-pressed", only === health);
   }
   const shown = only ? found.filter(({ health }) => health === only) : found;
-  (tab === "map" ? map : list).items = shown.sort(order);
-  const where = picker.value && !picker.disabled ? ` in the namespace ${picker.value}` : "";
+  (tab === "map" ? map : list).items = shown.sort(view.columns[sorted]?.[1]);
+  element("overview").classList.toggle("last-known", Boolean(view.isOld));
   element("empty").hidden = shown.length > 0;
-  setText(element("empty"), view.problem ?? (all.length ? "Nothing matches." : `No objects${where}.`));
+  setText(element("empty"), describeEmptyList(all));
   element("note").hidden = !view.note;
   setText(element("note"), view.note ?? "");
-  for (const name of ["pods", "nodes", "events"])
+  for (const name of ["pods", "nodes", "events"].filter((each) => !loading.has(VIEWS[each].items)))
     setText(tabs[name].lastChild, inNamespace(VIEWS[name]).length.toLocaleString("en"));
   refreshDetails();
 }
 
-/** The chosen namespace stays in the picker after it is deleted. */
-async function showNamespaces() {
-  if (tab === "controlPlane" && picker.length > 1) return; // that tab has no picker
+async function loadNamespaces() {
+  if (tab === "controlPlane" && namespaces.length) return; // that tab has no picker
   const { rows } = await (await read("api/v1/namespaces?includeObject=None", { accept: TABLE })).json();
-  const { value } = picker;
-  const names = [...new Set([...rows.map(({ cells }) => cells[0]), value])].filter(Boolean).sort();
-  if (isKnown(picker, names)) return;
-  picker.replaceChildren(picker.firstChild, ...names.map((name) => make("option", {}, name)));
-  picker.value = value;
+  namespaces = rows.map(({ cells }) => cells[0]);
+  showNamespaces();
+}
+
+/** The chosen namespace stays in the picker after it is deleted. */
+function showNamespaces() {
+  const names = [...new Set([...namespaces, place.namespace])].filter(Boolean).sort();
+  if (!isKnown(picker, names))
+    picker.replaceChildren(picker.firstChild, ...names.map((name) => make("option", {}, name)));
+  if (picker.value !== place.namespace) picker.value = place.namespace;
 }
 
 let isPlanned = false;
@@ -154,23 +168,23 @@ function plan() {
 
 for (const [name, { title }] of Object.entries(VIEWS)) {
   tabs[name] = make("button", {}, title, " ", make("small"));
-  tabs[name].addEventListener("click", () => showTab(name));
+  tabs[name].addEventListener("click", () => chooseTab(name));
 }
 element("views").replaceChildren(...Object.values(tabs));
 for (const health of HEALTH) {
   filters[health] = make("button", {}, make("b"), " ", make("span"));
   filters[health].dataset.health = health;
-  filters[health].addEventListener("click", () => {
-    only = only === health ? "" : health;
-    draw();
-  });
+  filters[health].addEventListener("click", () => go({ only: place.only === health ? "" : health }));
 }
 element("filters").replaceChildren(...Object.values(filters));
-element("mark").addEventListener("click", () => showTab("controlPlane"));
-search.addEventListener("input", draw);
-picker.addEventListener("change", () => showTab(tab));
+element("mark").addEventListener("click", () => chooseTab("controlPlane"));
+// Back undoes a whole search, and not each letter.
+search.addEventListener("input", () => {
+  go({ search: search.value }, { replace: Boolean(place.search && search.value) });
+});
+picker.addEventListener("change", () => go({ namespace: picker.value }));
 document.addEventListener("keydown", (event) => {
-  if (event.key === "Escape") closeDetails();
+  if (event.key === "Escape") go({ open: "" });
   if (event.key === "/" && !/^(INPUT|SELECT)$/.test(document.activeElement.tagName)) {
     event.preventDefault();
     search.focus();
@@ -186,12 +200,10 @@ search.addEventListener("keydown", (event) => {
   event.preventDefault();
   element("list").focus();
 });
-setInterval(() => list.draw(), 1000);
 
-/** Says why the lists may be out of date. */
-function say(text) {
-  element("connection").hidden = !text;
-  setText(element("connection"), text);
+function countAges() {
+  list.draw();
+  refreshDetails();
 }
 
 async function showVersion() {
@@ -199,15 +211,13 @@ async function showVersion() {
   setText(element("version"), gitVersion);
 }
 
-const hasToken = takeToken();
-const lastTab = sessionStorage.getItem(STORED_TAB);
-showTab(hasToken && lastTab in VIEWS ? lastTab : "pods");
-if (hasToken) {
-  say("");
-  const onConnection = (isConnected) => say(isConnected ? "" : "connecting…");
-  start(plan, onConnection).catch(({ message }) => say(message));
+if (takeToken()) {
+  element("connection").hidden = true;
+  followPlace(showPlace);
+  start(plan).catch(reportDenial);
   showVersion().catch(() => {});
-  poll(new AbortController().signal, showNamespaces);
+  poll(new AbortController().signal, loadNamespaces);
+  setInterval(countAges, 1000);
 } else {
-  say("Open the link that kube up has printed.");
+  reportDenial();
 }

@@ -1,11 +1,15 @@
 // The panel's sections for any object: its conditions, its owners and dependents, and its YAML.
 
-import { poll, read } from "./api.js";
+import { isOutage, poll, read } from "./api.js";
 import { pods } from "./cluster.js";
 import { isKnown, make } from "./dom.js";
+import { open } from "./place.js";
 
-/** Returns three sections that update until the signal aborts. `open` gets a clicked owner or dependent. */
-export function objectSections(item, open, signal) {
+/**
+ * Returns three sections that update until the signal aborts. `onRead` is called with the description of whatever
+ * has the object's name, or with null. If that is not the object, the sections keep their last content.
+ */
+export function objectSections(item, onRead, signal) {
   const { kind, group = "", namespace = "", name } = item;
   const section = (className, ariaLabel) => make("section", { className, ariaLabel, hidden: true });
   const conditions = section("conditions", "Conditions");
@@ -15,10 +19,14 @@ export function objectSections(item, open, signal) {
   poll(signal, async () => {
     try {
       const found = await (await read(`object?${query}`, { signal })).json();
+      onRead(found);
+      if (signal.aborted) return;
       showConditions(conditions, found.status?.conditions);
-      showFamily(family, item, found, open);
+      showFamily(family, item, found);
       if (!isKnown(yaml, [found.yaml])) yaml.replaceChildren(...yamlParts(found.yaml));
     } catch (error) {
+      if (error.status === 404) return onRead(null);
+      if (isOutage(error)) return;
       conditions.hidden = family.hidden = true;
       if (!isKnown(yaml, [error.message])) yaml.replaceChildren(make("p", {}, error.message));
     }
@@ -38,7 +46,7 @@ function showConditions(section, given) {
 }
 
 /** One tree: the owners above the object, and its dependents below it. */
-function showFamily(section, item, { owners, dependents, notes }, open) {
+function showFamily(section, item, { owners, dependents, notes }) {
   const top = Math.max(0, ...owners.map(({ depth }) => depth));
   const rows = [
     ...owners.toReversed().map((each) => [each, top - each.depth]),

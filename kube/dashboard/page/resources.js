@@ -1,40 +1,43 @@
 // Objects of any kind, with the columns of the server's table, and the list of kinds beside them.
 
-import { poll, read, TABLE } from "./api.js";
+import { isOutage, poll, read, TABLE } from "./api.js";
 import { nodes, pods } from "./cluster.js";
-import { byName, make, setText, sortable } from "./dom.js";
+import { byName, isKnown, make, setText, sortable } from "./dom.js";
+import { go } from "./place.js";
 
 const MOST = 5000;
 const FIRST = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "Service", "ConfigMap", "Secret"];
 
-/** Fills `element` with a button for each kind until the signal aborts. `choose` is called with a kind. */
-export function followKinds(element, namespace, choose, signal) {
+/**
+ * Fills `element` with a button for each kind until the signal aborts. `show` is called repeatedly with a view of the
+ * kind whose path is `table`.
+ */
+export function followKinds(element, { namespace, table }, show, signal) {
+  let isFollowing = false;
   poll(signal, async () => {
     const kinds = await (await read(`kinds?${new URLSearchParams({ namespace })}`, { signal })).json();
-    const key = JSON.stringify(kinds.map(({ path, count }) => [path, count === 0]));
-    if (element.key !== key) {
-      element.key = key;
-      element.replaceChildren(...groups(kinds, element, choose));
+    const keys = kinds.map(({ path, count }) => [path, count === 0]);
+    if (!isKnown(element, keys)) element.replaceChildren(...groups(kinds));
+    for (const { path, count } of kinds) {
+      const button = element.querySelector(`[value="${path}"]`);
+      button.ariaPressed = path === table;
+      setText(button.lastChild, count?.toLocaleString("en") ?? "?");
     }
-    for (const { path, count } of kinds)
-      setText(element.querySelector(`[value="${path}"] small`), count?.toLocaleString("en") ?? "?");
-    if (!kinds.some(({ path }) => path === element.chosen)) element.querySelector("button").click();
+    const kind = kinds.find(({ path }) => path === table);
+    if (!kind) return go({ table: element.querySelector("button").value }, { replace: true });
+    if (!isFollowing) followTable(kind, namespace, show, signal);
+    isFollowing = true;
   });
 }
 
-function groups(kinds, element, choose) {
+function groups(kinds) {
   const isFirst = ({ kind, custom }) => !custom && FIRST.includes(kind);
   const others = kinds.filter((each) => !each.custom && !isFirst(each));
   others.sort((one, other) => one.kind.localeCompare(other.kind));
   const button = (kind) => {
     const made = make("button", { value: kind.path }, make("span", {}, kind.kind), make("small"));
     made.title = [kind.kind, kind.group].filter(Boolean).join(".");
-    made.ariaPressed = kind.path === element.chosen;
-    made.addEventListener("click", () => {
-      element.chosen = kind.path;
-      for (const each of element.querySelectorAll("button")) each.ariaPressed = each === made;
-      choose(kind);
-    });
+    made.addEventListener("click", () => go({ table: kind.path, sort: "" }));
     return made;
   };
   return Object.entries({
@@ -45,16 +48,25 @@ function groups(kinds, element, choose) {
   }).flatMap(([title, found]) => (found.length ? [make("h2", {}, title), ...found.map(button)] : []));
 }
 
-/** Calls `show` repeatedly with a view of the kind's table, until the signal aborts. */
-export function followTable(kind, namespace, show, signal) {
+function followTable(kind, namespace, show, signal) {
   const query = new URLSearchParams({ limit: MOST });
   if (kind.namespaced && namespace) query.set("fieldSelector", `metadata.namespace=${namespace}`);
+  const load = async () => view(kind, await (await read(`${kind.path}?${query}`, { accept: TABLE, signal })).json());
+  pollTable(signal, show, load);
+}
+
+/** Calls `show` with each view that `load` returns. During an outage the last one stays, and says that it is old. */
+export function pollTable(signal, show, load) {
+  let last;
   poll(signal, async () => {
+    let next;
     try {
-      show(view(kind, await (await read(`${kind.path}?${query}`, { accept: TABLE, signal })).json()));
+      next = last = await load();
     } catch (error) {
-      if (!signal.aborted) show({ ...view(kind, { metadata: {} }), problem: error.message });
+      if (last && isOutage(error)) next = { ...last, isOld: true, note: "This is the last known list." };
+      else next = { ...textRows([]), id: "problem", items: new Map(), columns: [], problem: error.message };
     }
+    if (!signal.aborted) show(next);
   });
 }
 
@@ -72,7 +84,7 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
   const titles = shown.map(({ name }) => name);
   if (namespaced && titles.length) titles.splice(1, 0, "Namespace");
   const items = (rows ?? []).map(({ cells, object: { metadata: meta } }) => {
-    const { uid, name, namespace } = meta;
+    const { uid, name, namespace, labels } = meta;
     // Prefer the watched state, because the table shows a pod on a lost node as ready.
     const known = pods.get(uid) ?? nodes.get(uid);
     const better = { Ready: known?.ready, Status: known?.status };
@@ -81,7 +93,7 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
     if (namespaced) texts.splice(1, 0, namespace);
     const time = Date.parse(meta.creationTimestamp);
     const [key, text] = [sortable(`${name} ${namespace}`), texts.join(" ").toLowerCase()];
-    return { kind, group, uid, name, namespace, texts, time, key, text, health };
+    return { kind, group, uid, name, namespace, labels, texts, time, key, text, health };
   });
   const order = (title, index) => (one, other) =>
     (title === "Age"
@@ -96,7 +108,7 @@ function view({ kind, group, namespaced, path }, { columnDefinitions, rows, meta
     items: new Map(items.map((item) => [item.uid, item])),
     note: metadata.continue && `Only the first ${MOST.toLocaleString("en")} are shown.`,
     columns: titles.map((title, index) => [title, order(title, index)]),
-    widths: titles.map((title, index) => `minmax(0, ${width(title, index)}fr)`).join(" "),
+    widths: titles.map((title, index) => `minmax(${index ? 0 : "120px"}, ${width(title, index)}fr)`).join(" "),
     ...textRows(titles),
   };
 }

@@ -4,34 +4,31 @@ import { poll, read } from "./api.js";
 import { podsByUid } from "./cluster.js";
 import { byName, isKnown, make, sortable } from "./dom.js";
 import { finding } from "./explanation.js";
-import { textRows } from "./resources.js";
+import { pollTable, textRows } from "./resources.js";
 
 const TITLES = ["Name", "Namespace", "Ports", "Local address", "Ready", "Pods"];
 const NO_ADDRESS = "It has no local address. Open one with cluster.address, publish or kubectl port-forward.";
 
 const readServices = async (namespace, signal) =>
   (await read(`services?${new URLSearchParams({ namespace })}`, { signal })).json();
-const toProblem = ({ message }) => ({ services: [], problem: message });
 
 /** Calls `show` repeatedly with a view of the Services, until the signal aborts. */
 export function followServices(namespace, show, signal) {
-  poll(signal, async () => {
-    const { services, note, problem } = await readServices(namespace, signal).catch(toProblem);
-    if (signal.aborted) return;
-    show({
+  pollTable(signal, show, async () => {
+    const { services, note } = await readServices(namespace, signal);
+    return {
       ...textRows(TITLES),
       id: "services",
       title: "Services",
       items: new Map(services.map((each) => [each.uid, toItem(each)])),
       note,
-      problem,
       columns: TITLES.map((title, index) => [title, index ? null : byName]),
       widths: "minmax(110px, 2fr) minmax(76px, 1fr) minmax(44px, 1fr) minmax(130px, 2fr) 44px minmax(0, 6fr)",
-    });
+    };
   });
 }
 
-function toItem({ uid, name, namespace, ports, addresses, pods, findings }) {
+function toItem({ uid, name, namespace, labels, ports, addresses, pods, findings }) {
   const members = podsByUid(pods);
   const ready = members.filter(({ health }) => health === "running").length;
   let health = "completed";
@@ -46,7 +43,8 @@ function toItem({ uid, name, namespace, ports, addresses, pods, findings }) {
     findings[0]?.text ?? members.map((pod) => pod.name).join(", "),
   ];
   const key = sortable(`${name} ${namespace}`);
-  return { kind: "Service", group: "", uid, name, namespace, health, texts, key, text: texts.join(" ").toLowerCase() };
+  const text = texts.join(" ").toLowerCase();
+  return { kind: "Service", group: "", uid, name, namespace, labels, health, texts, key, text };
 }
 
 /** Returns the panel's section with a Service's problems and addresses. */

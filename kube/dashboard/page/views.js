@@ -2,6 +2,7 @@
 
 import { events, HEALTH, newestFirst, nodes, pods, podsOf } from "./cluster.js";
 import { age, byName, count, make, setText } from "./dom.js";
+import { pointTo } from "./place.js";
 
 const byHealth = (one, other) =>
   HEALTH.indexOf(one.health) - HEALTH.indexOf(other.health) || byName(one, other);
@@ -93,11 +94,16 @@ const EVENTS = {
     Object: byName,
     Message: null,
   }),
-  create: () => cells("row event", "age", "status", "name", "message"),
+  create() {
+    const row = cells("row event", "age", "status", "name", "message");
+    row.children[2].replaceWith(make("a", { className: "name", tabIndex: -1 }));
+    return row;
+  },
   update(slot, event) {
     const times = event.count > 1 ? ` (${event.count} times)` : "";
-    const object = `${event.namespace} / ${event.name}`;
+    const object = `${event.namespace} / ${event.title}`;
     fill(slot, event.health, age(event.time), event.reason, object, `${event.message}${times}`);
+    pointTo(slot.children[2], event.about);
     slot.title = event.message;
   },
 };

@@ -85,7 +85,8 @@ export class VirtualList {
     const slot = this.#view.create();
     slot.id = `item-${this.#slots.length}`;
     slot.setAttribute("role", "option");
-    slot.addEventListener("click", () => {
+    slot.addEventListener("click", ({ target }) => {
+      if (target.closest("a")) return; // a link leads to another object than its row
       this.#choose(slot.index);
       this.draw();
       this.#view.open(this.#items[slot.index]);

@@ -1,6 +1,6 @@
 // The pods of a workload or a Service, and their logs merged by time.
 
-import { poll, read, Refused } from "./api.js";
+import { isOutage, poll, read } from "./api.js";
 import { podsByUid } from "./cluster.js";
 import { isKnown, make, setText } from "./dom.js";
 
@@ -14,10 +14,7 @@ const KINDS_BY_GROUP = new Map([
 
 export const hasPods = ({ group, kind }) => KINDS_BY_GROUP.get(group)?.includes(kind);
 
-/**
- * Returns a section that updates until the signal aborts, and passes the pods to `onPods` each time. It polls,
- * because a stream for each pod would use up the browser's six connections.
- */
+/** Returns a section that updates until the signal aborts, and passes the pods to `onPods` each time. */
 export function mergedLogs({ kind, namespace, name }, signal, onPods) {
   const output = make("pre", { role: "log", tabIndex: 0 });
   const note = make("p", { className: "note" });
@@ -49,7 +46,7 @@ async function readLog({ namespace, name, startedContainers }, container, signal
     const lines = (await response.text()).matchAll(/(\S+) ([^\n]*)/g);
     return [...lines].map(([, time, text]) => ({ label, time, text }));
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
+    if (isOutage(error)) throw error;
     return [{ label, time: "", text: `The log can't be read: ${error.message}` }];
   }
 }

@@ -87,6 +87,10 @@ pre { overflow-x: auto; margin-top: 10px; font: 12.5px/1.5 ui-monospace, "DejaVu
 footer { color: var(--dim); font-size: 12.5px; margin-top: 12px; }
 @media (max-width: 640px) {
   body { padding: 20px 12px; }
+  figure:has(table), details:has(table) { padding-inline: 10px; }
+  table { font-size: 11px; }
+  th, td { padding-inline: 2px; white-space: normal; }
+  td:first-child { overflow-wrap: anywhere; }
   .one > .columns:not(.charts) figure { overflow-x: auto; }
   .one > .columns:not(.charts) svg { min-width: 800px; }
 }
