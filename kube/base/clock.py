@@ -12,9 +12,17 @@ import math
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
-from typing import Protocol
+from typing import Final, Protocol
 
 from kube.base.durations import Span, to_seconds
+
+VIRTUAL_START_TIME: Final = 1_800_000_000
+"""The wall-clock time at which a virtual-time loop starts, in seconds since the epoch."""
+
+
+def is_on_virtual_time() -> bool:
+    # The virtual-time loop is in a layer that this one can't import.
+    return hasattr(asyncio._get_running_loop(), "create_pod_network")  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
 
 
 class Clock(Protocol):

@@ -131,8 +131,6 @@ class ObjectList(Struct, Generic[T], frozen=True, dict=True):
     """The token for the next page, or an empty string on the last page."""
     remaining_item_count: int | None = None
     """The number of objects after this page, if the server reports it."""
-    skipped: tuple[str, ...] = ()
-    """The ``NAMESPACE/NAME`` of each object that is missing from ``items`` because it does not fit your class."""
 
     def __iter__(self) -> Iterator[T]:
         return iter(self.items)

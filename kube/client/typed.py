@@ -451,11 +451,15 @@ class TypedClient:
         """Like ``resource``, but a subclass may ask the server about unknown kinds."""
         return self.resource(kind)
 
-    def _get_transport_for(self, kind: object) -> Transport:
+    def _get_transport_for(self, kind: object, *, needs_whole_lists: bool = False) -> Transport:
         """Returns a transport whose objects have the type that ``kind`` promises."""
         if isinstance(kind, type) and kind not in self._resources_by_type and is_user_class(kind):
             return class_transport.ClassTransport(
-                self.transport, kind, self._recent_objects, self._checkpoint
+                self.transport,
+                kind,
+                self._recent_objects,
+                self._checkpoint,
+                needs_whole_lists=needs_whole_lists,
             )
         return self.transport
 
@@ -554,7 +558,7 @@ class TypedClient:
             service_account=self.service_account,
             warnings=warnings,
         )
-        return self._get_transport_for(kind).call(request)
+        return self._get_transport_for(kind, needs_whole_lists=verb == "list").call(request)
 
 
 def _encode_patch(

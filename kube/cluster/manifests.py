@@ -20,10 +20,7 @@ from kube.cluster.manifest_changes import (
     describe_item,
     explain_immutable_change,
     is_immutable_change,
-    is_valid_as_new_object,
     merge_definitions,
-    warn_of_immutable_change,
-    warn_of_rejected_update,
     warn_of_removed_objects,
 )
 from kube.cluster.start import StartupTaskRunner
@@ -81,15 +78,13 @@ async def apply_to_new_store(client: Client, source: Any) -> None:
 class ManifestUpdate:
     """One start's update of the objects.
 
-    ``kubectl`` is the command that reaches this cluster, if it has a user at a terminal. A change that the existing
-    object does not allow is then only a warning, because kubectl needs a running cluster to edit or delete it.
+    ``kubectl`` is the command that reaches this cluster, if it has a user at a terminal.
     """
 
     def __init__(self, client: Client, record: ManifestRecord, source: Any, *, kubectl: str = "") -> None:
         self._client = LenientApplyClient(client)
         self._record = record
-        self._all_items = merge_definitions(manifest_reader.read_manifests(source))
-        self._items: list[Any] = list(self._all_items)
+        self._items: list[Any] = merge_definitions(manifest_reader.read_manifests(source))
         self._kubectl = kubectl
         self._webhook_error: ApiError | None = None
         self._is_applied = False
@@ -123,7 +118,7 @@ class ManifestUpdate:
                     reason=self._webhook_error.message,
                 )
         await warn_of_removed_objects(
-            self._client, self._record.store, self._record.place, self._all_items, self._kubectl
+            self._client, self._record.store, self._record.place, self._items, self._kubectl
         )
 
     async def _apply_when_possible(self) -> None:
@@ -148,25 +143,20 @@ class ManifestUpdate:
             )
 
     async def _apply(self, is_temporary: Callable[[ApiError], bool], *, has_data: bool = True) -> None:
-        while not self._is_applied:
-            try:
-                await _apply_changed(self._client, self._record, self._items, is_temporary, has_data=has_data)
-            except ApiError as error:
-                item = manifests.find_rejected_item(error)
-                if item is None or error.code not in (403, 422):
-                    raise
-                if await is_immutable_change(self._client, item):
-                    if not self._kubectl:
-                        error.add_note(explain_immutable_change(item))
-                        raise
-                    warn_of_immutable_change(item, error, self._kubectl)
-                elif self._kubectl and await is_valid_as_new_object(self._client, item, error):
-                    warn_of_rejected_update(item, error)
-                else:
-                    raise
-                self._items.remove(item)
-            else:
-                self._is_applied = True
+        if self._is_applied:
+            return
+        try:
+            await _apply_changed(self._client, self._record, self._items, is_temporary, has_data=has_data)
+        except ApiError as error:
+            item = manifests.find_rejected_item(error)
+            if (
+                item is not None
+                and error.code in (403, 422)
+                and await is_immutable_change(self._client, item)
+            ):
+                error.add_note(explain_immutable_change(item))
+            raise
+        self._is_applied = True
 
 
 def _may_need_running_cluster(error: ApiError) -> bool:

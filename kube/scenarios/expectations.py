@@ -27,7 +27,7 @@ from kube.scenarios.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.scenarios.result import Availability, ExpectationResult, Result
+from kube.scenarios.result import Availability, ExpectationResult, Result, StepResult
 from kube.scenarios.trial import Trial
 
 _ROOM_REASONS: Final = OWNER_REASONS | {
@@ -69,7 +69,7 @@ def judge_scenario(
     """Returns the trial's result with its expectations, ledger and outcome. ``names`` gives the name of each
     expectation's workload, as it appears in the result.
     """
-    judge = _ScenarioJudge(trial)
+    judge = _ScenarioJudge(trial, expects_steps=any(each.steps_complete for each in expectations))
     for expectation, name in zip(expectations, names, strict=True):
         judge.check_expectation(expectation, name)
     if not expectations:
@@ -81,7 +81,7 @@ def judge_scenario(
 
 
 class _ScenarioJudge:
-    def __init__(self, trial: Trial) -> None:
+    def __init__(self, trial: Trial, *, expects_steps: bool) -> None:
         self.checks: list[ExpectationResult] = []
         self._trial, self._result = trial, trial.result
         self._is_complete = trial.result.simulated >= trial.result.duration
@@ -90,6 +90,8 @@ class _ScenarioJudge:
         self._pods: dict[str, list[str]] = defaultdict(list)
         for each in trial.input_pods:
             self._pods[each.tracked_as].append(each.subject)
+        self._incomplete_steps = [] if expects_steps else _list_incomplete_steps(trial.result.steps)
+        """The steps whose failure no expectation reports."""
         self._has_evidence = False
         self._asked: set[str] = set()
         """The subjects that something was checked about."""
@@ -181,6 +183,9 @@ class _ScenarioJudge:
     def _record_check(self, what: str, found: Outcome | Omission, detail: str) -> None:
         if found == "holds" and not self._is_complete:
             found, detail = "unchecked", "the run was interrupted"
+        elif found == "holds" and self._incomplete_steps:
+            steps = format_name_list([each.what for each in self._incomplete_steps])
+            found, detail = Omission("incomplete-step", steps), f"{detail}, but not completed: {steps}"
         self._record([what], found, "expectation", detail)
         outcome = "unchecked" if isinstance(found, Omission) else found
         self.checks.append(ExpectationResult(what=what, outcome=outcome, detail=detail))
@@ -295,10 +300,15 @@ class _ScenarioJudge:
         rollouts = self._check_rollouts()
         if not failed or rollouts[0] == "fails":
             return rollouts
-        # A step that goes node by node has no obstacle of its own: its nodes say why it did not complete.
-        causes = [each for each in failed if each.node or each.obstacle] or failed
+        causes = _list_incomplete_steps(steps)
         detail = f"not completed: {format_name_list([each.what for each in causes])}"
         return (excuses[causes[0]] if all(map(excuses.get, causes)) else None) or "fails", detail
+
+
+def _list_incomplete_steps(steps: Sequence[StepResult]) -> list[StepResult]:
+    failed = [each for each in steps if not each.completed]
+    # A step that goes node by node has no obstacle of its own: its nodes say why it did not complete.
+    return [each for each in failed if each.node or each.obstacle] or failed
 
 
 def _count_stops_as_outage(each: Availability) -> Availability:

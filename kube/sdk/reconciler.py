@@ -19,6 +19,7 @@ from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.logging import USER, Checked, get_logger
+from kube.base.running_test import report_error
 from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.classes.unchecked import UncheckedDecoder
@@ -288,7 +289,11 @@ class FunctionReconciler:
 
 
 async def _call_function(function: Reconcile[Any], obj: Any, client: Client) -> Result:
-    delay = await function(obj, client)
+    try:
+        delay = await function(obj, client)
+    except BaseException as error:
+        report_error(error)
+        raise
     if delay is None:
         return Result()
     if isinstance(delay, timedelta):

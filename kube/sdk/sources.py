@@ -57,6 +57,7 @@ class ManifestItem(NamedTuple):
     place: SourceLocation | None = None
     cls: "builtins.type[Any] | None" = None
     """The user's class that the object was given as, and is returned as."""
+    is_crd_of_class: bool = False
 
     @property
     def type(self) -> tuple[str, str]:
@@ -151,7 +152,7 @@ def _build_crds(classes: list[type], only: type | None = None) -> Iterator[Manif
 
     for versions in definition.group_versions(classes):
         if only is None or only in versions:
-            yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)))
+            yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)), is_crd_of_class=True)
 
 
 def _read_file(file: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:

@@ -5,22 +5,19 @@ imported only when a fixture is first used.
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from importlib.util import find_spec
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
 from kube.base.extras import build_pip_install_command
-from kube.base.recent_output import (
-    RECORDERS,
-    SIMULATED_SUCCESS_LISTENERS,
-    SIMULATED_SUCCESS_REMEDIES,
-    RecentOutput,
-)
+from kube.base.recent_output import RECORDERS, RecentOutput
+from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
 from kube.testing.redirect import redirect_clients
+from kube.testing.requirements import Requirements, follow_marker_rules
 
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
@@ -34,8 +31,8 @@ _FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]
 fixture's cluster.
 """
 _WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
-_MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
-_MAX_NAMED_PODS: Final = 20
+_LAST_STEPS_STASH_KEY: Final = pytest.StashKey[list[Callable[[], object]]]()
+"""What to call after the test has passed, while its cluster still runs."""
 
 _BLOCKED_LOOP_MESSAGE: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
@@ -59,8 +56,10 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
     """
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
+    settings = _get_cluster_settings(request, kube_snapshot)
     with (
-        KubeServer(**_get_cluster_settings(request, kube_snapshot)) as server,
+        _follow_rules(request, settings, lambda observe: server._thread.call(observe, server._target)),  # noqa: SLF001  # no method for users
+        KubeServer(**settings) as server,
         pytest.MonkeyPatch.context() as patch,
     ):
         redirect_clients(patch, server.kubeconfig)
@@ -99,15 +98,16 @@ async def kube_cluster(
         return [] if instance is None else instance.listening_sockets()
 
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
-    async with Cluster(**settings) as cluster:
-        _register_failure_report(request, describe_unready_workloads)
-        with ExitStack() as parts:
-            if cluster.url:
-                request.node.stash[_WATCHDOG_STASH_KEY] = parts.enter_context(
-                    DeadlockWatchdog(list_apiserver_sockets)
-                )
-                parts.callback(request.node.stash.__delitem__, _WATCHDOG_STASH_KEY)
-            yield cluster
+    with _follow_rules(request, settings, lambda observe: loop.run_until_complete(observe(cluster))):
+        async with Cluster(**settings) as cluster:
+            _register_failure_report(request, describe_unready_workloads)
+            with ExitStack() as parts:
+                if cluster.url:
+                    request.node.stash[_WATCHDOG_STASH_KEY] = parts.enter_context(
+                        DeadlockWatchdog(list_apiserver_sockets)
+                    )
+                    parts.callback(request.node.stash.__delitem__, _WATCHDOG_STASH_KEY)
+                yield cluster
 
 
 @pytest.fixture(scope="session")
@@ -142,9 +142,22 @@ def kube_prepare(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathF
 
 
 def _get_cluster_settings(request: pytest.FixtureRequest, snapshot: "Snapshot | None") -> dict[str, Any]:
-    request.node.stash[_MARKER_USED_STASH_KEY] = True
-    marker = request.node.get_closest_marker("kube_cluster")
-    return {"snapshot": snapshot, **({} if marker is None else marker.kwargs)}
+    request.node.stash[MARKER_USED_STASH_KEY] = True
+    return {"snapshot": snapshot, **merge_markers(request.node, "kube_cluster")}
+
+
+@contextmanager
+def _follow_rules(
+    request: pytest.FixtureRequest, settings: dict[str, Any], call_with_cluster: Callable[[Any], object]
+) -> Iterator[None]:
+    with follow_marker_rules(request.node, settings) as rules:
+        request.node.stash[_LAST_STEPS_STASH_KEY] = [
+            partial(call_with_cluster, each.observe_cluster) for each in rules
+        ]
+        try:
+            yield
+        finally:
+            request.node.stash[_LAST_STEPS_STASH_KEY] = []
 
 
 def _register_failure_report(request: pytest.FixtureRequest, report: Callable[[], str]) -> None:
@@ -155,6 +168,7 @@ def _register_failure_report(request: pytest.FixtureRequest, report: Callable[[]
 
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[_FAILURE_REPORTS_STASH_KEY] = {}
+    config.pluginmanager.register(Requirements())
     config.addinivalue_line(
         "markers",
         "kube_cluster(manifests=None, **settings): what the fixtures kube_server and kube_cluster apply at the start, "
@@ -171,14 +185,14 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     __tracebackhide__ = True
-    try:
-        yield from _explain_deadlock_on_error(item)
-    finally:
-        # Check after the test has run, because a test can request a fixture dynamically.
-        if why := _explain_ignored_cluster_marker(item):
-            item.warn(pytest.PytestWarning(f"The marker kube_cluster has no effect: {why}."))
+    yield from _explain_deadlock_on_error(item)
     if deadlock := _describe_deadlock(item):
-        item.warn(pytest.PytestWarning(deadlock))
+        pytest.fail(deadlock, pytrace=False)
+    # Check after the test has run, because a test can request a fixture dynamically.
+    if why := _explain_ignored_cluster_marker(item):
+        pytest.fail(f"The marker kube_cluster has no effect: {why}.", pytrace=False)
+    for step in item.stash.get(_LAST_STEPS_STASH_KEY, []):
+        step()
 
 
 def _explain_deadlock_on_error(item: pytest.Item) -> Generator[None, None, None]:
@@ -205,39 +219,27 @@ def _explain_ignored_cluster_marker(item: pytest.Item) -> str:
     """Returns why the ``kube_cluster`` marker had no effect, or an empty string. An unused class or module
     marker is not reported, since it may be meant for other tests.
     """
-    closest = item.get_closest_marker("kube_cluster")
-    if closest is None:
+    if MARKER_USED_STASH_KEY in item.stash or item.get_closest_marker("kube_cluster") is None:
         return ""
-    own = [marker for marker in item.own_markers if marker.name == "kube_cluster"]
-    if _MARKER_USED_STASH_KEY not in item.stash:
-        if "kube_kubeconfig" in getattr(item, "fixturenames", ()):
-            return "all tests share the cluster of kube_kubeconfig; use the fixture kube_server instead"
-        return "the test uses neither the fixture kube_server nor kube_cluster" if own else ""
-    if closest.args:
-        return f"it takes only keywords, as in kube_cluster(nodes=3), not {closest.args[0]!r}"
-    return "the test has several, and only one counts; give one marker all arguments" if len(own) > 1 else ""
+    if "kube_kubeconfig" in getattr(item, "fixturenames", ()):
+        return "all tests share the cluster of kube_kubeconfig; use the fixture kube_server instead"
+    if any(marker.name == "kube_cluster" for marker in item.own_markers):
+        return "the test uses neither the fixture kube_server nor kube_cluster"
+    return ""
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol() -> Generator[None, object, object]:
-    recorder = RecentOutput()
-    RECORDERS.append(recorder)
-    SIMULATED_SUCCESS_LISTENERS.append(recorder.simulated_successes.add)
+    RECORDERS.append(RecentOutput())
     try:
         return (yield)
     finally:
-        SIMULATED_SUCCESS_LISTENERS.remove(recorder.simulated_successes.add)
         RECORDERS.pop()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     result = yield
-    if result.when == "teardown" and RECORDERS and RECORDERS[-1].unused_faults:
-        # Further attributes of a report reach the main process of pytest-xdist.
-        vars(result)["kube_unused_faults"] = RECORDERS[-1].unused_faults
-    if RECORDERS and RECORDERS[-1].simulated_successes:
-        vars(result)["kube_simulated_successes"] = sorted(RECORDERS[-1].simulated_successes)
     if result.failed and result.when != "teardown":
         for name, report in item.config.stash[_FAILURE_REPORTS_STASH_KEY].items():
             if name != "kube_kubeconfig" or name in getattr(item, "fixturenames", ()):
@@ -249,31 +251,3 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         if RECORDERS and (text := RECORDERS[-1].format()):
             result.sections.append(("Last lines of the pods' programs", text))
     return result
-
-
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """These lines are not warnings, which many projects turn into errors. A test may expect that nothing matches."""
-    lines = {
-        f"kube-actors: {message} (in {report.nodeid.partition('[')[0]})"
-        for reports in terminalreporter.stats.values()
-        for report in reports
-        for message in getattr(report, "kube_unused_faults", ())
-    }
-    for line in (*sorted(lines), *_describe_simulated_successes(terminalreporter.stats)):
-        terminalreporter.write_line(line)
-
-
-def _describe_simulated_successes(stats: dict[str, list[Any]]) -> Iterator[str]:
-    tests: dict[str, set[str]] = {}
-    for report in chain.from_iterable(stats.values()):
-        for pod in getattr(report, "kube_simulated_successes", ()):
-            tests.setdefault(pod, set()).add(report.nodeid.partition("[")[0])
-    if not tests:
-        return
-    yield "kube-actors: these pods succeeded only in simulation, because a command was not run:"
-    for pod in sorted(tests)[:_MAX_NAMED_PODS]:
-        first, *others = sorted(tests[pod])
-        yield f"  {pod} (in {first} and {len(others)} more)" if others else f"  {pod} (in {first})"
-    if len(tests) > _MAX_NAMED_PODS:
-        yield f"  and {len(tests) - _MAX_NAMED_PODS} more"
-    yield f"  {SIMULATED_SUCCESS_REMEDIES}"

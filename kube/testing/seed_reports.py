@@ -4,7 +4,7 @@ import re
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
-from itertools import chain, permutations
+from itertools import chain
 from typing import Any, Final
 
 from kube.simulation.scope import is_user_code
@@ -14,7 +14,6 @@ _VARYING_TEXT: Final = re.compile(
     r"|\b(0x)?[0-9a-f-]{8,}\b"
     r"|(?<![\d.])(?![45]\d\d(?![\d.]))\d[\d.]*"  # a number, unless it looks like the status of an HTTP error
 )
-_LIBRARIES: Final = re.compile(r"containers share any global state of ([^.]+)")
 _SETTING: Final = re.compile(r"^settings \((\S+)\) ")
 _MAX_NAMED_TESTS: Final = 3
 
@@ -55,14 +54,6 @@ def show_each_failure_once(stats: dict[str, list[Any]]) -> Iterator[None]:
         failed[:] = complete
 
 
-def _drop_shorter_library_lists(tests: dict[str, set[str]]) -> None:
-    """A later seed can add libraries. The test is then named only in the line that has them all."""
-    libraries = {text: set(found[1].split(", ")) for text in tests if (found := _LIBRARIES.match(text))}
-    for shorter, longer in permutations(libraries, 2):
-        if libraries[shorter] < libraries[longer]:
-            tests[shorter] -= tests[longer]
-
-
 def show_notes(reporter: Any) -> None:
     """Writes a line for each limit, with the tests that have met it. Settings with the same outcome share a line."""
     tests: dict[str, set[str]] = {}
@@ -72,7 +63,6 @@ def show_notes(reporter: Any) -> None:
             text = _SETTING.sub("", note)
             tests.setdefault(text, set()).add(report.nodeid.partition("[")[0])
             settings.setdefault(text, set()).update(_SETTING.findall(note))
-    _drop_shorter_library_lists(tests)
     for text in sorted(filter(tests.get, tests)):
         subject = f"settings ({', '.join(sorted(settings[text]))}) " if settings[text] else ""
         names = ", ".join(sorted(tests[text])[:_MAX_NAMED_TESTS])

@@ -10,11 +10,14 @@ from typing import Any
 
 from kube.base.clock import LoopClock
 from kube.base.durations import Span, parse_positive_duration
+from kube.base.running_test import ERROR_LISTENERS, listening
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.patches.clocks import START_TIME
 from kube.simulation.runner import create_loop, run_strictly
+from kube.testing.failed_checks import find_failed_check
 from kube.testing.failed_tasks import FailedTasks
+from kube.testing.marker_rules import MarkerRules
 
 _Test = Callable[..., Awaitable[object]]
 
@@ -30,6 +33,11 @@ def _cancel_on_failure(loop: VirtualTimeLoop) -> Iterator[None]:
         yield
     finally:
         task = None
+
+
+def _fail_on_failed_check(loop: VirtualTimeLoop, error: BaseException) -> None:
+    if (failed := find_failed_check(error)) is not None:
+        loop.findings.fail(failed)
 
 
 class SeededRun:
@@ -60,21 +68,33 @@ class SeededRun:
         self._start_delay = parse_positive_duration(start_delay, "start_delay", is_jump=True)
         self._settings = settings
 
-    def call(self, test: _Test, arguments: dict[str, Any]) -> None:
+    def call(self, test: _Test, arguments: dict[str, Any], rules: Sequence[MarkerRules] = ()) -> None:
         __tracebackhide__ = True
         loop = self._create_loop()
         handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
         try:
-            run_strictly(self._run_with_cluster(loop, test, arguments), loop)
+            with listening(ERROR_LISTENERS, partial(_fail_on_failed_check, loop)):
+                run_strictly(self._run_with_cluster(loop, test, arguments, rules), loop)
+        except BaseException:
+            for doubt in loop.findings.doubts:
+                loop.findings.note(doubt)
+            raise
+        else:
+            for doubt in loop.findings.doubts:
+                raise RuntimeError(f"the test's result can't be trusted, because {doubt}")
         finally:
-            self.notes = [*loop.network.rule_usage.describe_unused_rules(), *loop.findings.notes]
+            self.notes = list(loop.findings.notes)
+            if "programs" not in self._settings:  # the rules of a cluster that the test has started itself
+                self.notes += loop.network.rule_usage.describe_unused_rules()
             self.is_invalid = loop.findings.failure is not None
             # Several uvicorn servers restore these in the wrong order, and Ctrl-C would no longer stop pytest.
             for number, handler in handlers.items():
                 if signal.getsignal(number) != handler:
                     signal.signal(number, handler)
 
-    async def _run_with_cluster(self, loop: VirtualTimeLoop, test: _Test, arguments: dict[str, Any]) -> None:
+    async def _run_with_cluster(
+        self, loop: VirtualTimeLoop, test: _Test, arguments: dict[str, Any], rules: Sequence[MarkerRules]
+    ) -> None:
         __tracebackhide__ = True
         loop.network.max_start_delay = self._start_delay
         timeline = loop.network.timeline
@@ -83,6 +103,8 @@ class SeededRun:
             if self._settings or "kube_cluster" in arguments:
                 cluster = Cluster(seed=self._seed, clock=LoopClock(START_TIME), **self._settings)
                 await stack.enter_async_context(cluster)
+                for each in rules:
+                    stack.push_async_callback(each.observe_cluster, cluster)
                 if "kube_cluster" in arguments:
                     arguments = arguments | {"kube_cluster": cluster}
             try:

@@ -12,6 +12,8 @@ from typing import Any, Final
 
 import pytest
 
+from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
+from kube.testing.requirements import follow_marker_rules
 from kube.testing.seed_reports import identify_failure, show_each_failure_once, show_notes
 
 _MARKER: Final = "kube_simulation"
@@ -47,14 +49,7 @@ def kube_seed() -> int:
 
 
 def _get_settings(node: pytest.Item) -> dict[str, Any]:
-    """Merges the arguments of the markers of a test's module, class and function."""
-    settings: dict[str, Any] = {}
-    for marker in reversed(list(node.iter_markers(_MARKER))):
-        if marker.args:
-            pytest.fail(
-                f"{_MARKER} takes only keywords, as in seeds=20, not {marker.args[0]!r}", pytrace=False
-            )
-        settings |= marker.kwargs
+    settings = merge_markers(node, _MARKER)
     for name in sorted(settings.keys() & {"seed", "clock"}):
         pytest.fail(f"{_MARKER} sets {name}= itself. To choose seeds, write seeds=[7].", pytrace=False)
     return settings
@@ -122,9 +117,14 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
     settings = _get_settings(item)
     settings.pop("seeds", None)
     arguments = {name: item.funcargs[name] for name in item._fixtureinfo.argnames}  # noqa: SLF001  # as in pytest's own hook
+    if "kube_cluster" in arguments:
+        item.stash[MARKER_USED_STASH_KEY] = True
+        of_fixture = merge_markers(item, "kube_cluster")
+        settings = {name: of_fixture[name] for name in of_fixture if name not in ("seed", "clock")} | settings
     run = SeededRun(_get_seed(item), is_verbose=item.config.getoption("verbose") > 0, **settings)
     try:
-        run.call(item.stash[_FUNCTION_STASH_KEY], arguments)
+        with follow_marker_rules(item, settings) as rules:
+            run.call(item.stash[_FUNCTION_STASH_KEY], arguments, rules)
     except BaseException as error:
         item.stash[_TIMELINE_STASH_KEY] = run.report
         if run.is_invalid and isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):

@@ -95,10 +95,10 @@ def test_node_failures_excuse_lost_readiness_but_no_crash(run_pods, status, is_v
     assert (not run_pods({3: status}, WAIT, failures=FAILURES).invalid) is is_valid
 
 
-@pytest.mark.parametrize(("second", "is_valid"), [(3, False), (15, True)])
-def test_deleting_another_workload_excuses_only_what_breaks_afterwards(run_pods, second, is_valid):
+@pytest.mark.parametrize("second", [3, 15])
+def test_deleting_another_workload_excuses_no_pod(run_pods, second):
     other = {"name": "b", "manifest": obj("Secret")}
-    assert (not run_pods({second: CRASHING}, WAIT, {"delete": "b"}, WAIT, others=[other]).invalid) is is_valid
+    assert run_pods({second: CRASHING}, WAIT, {"delete": "b"}, WAIT, others=[other]).invalid
 
 
 def test_a_step_that_writes_the_status_of_pods_excuses_their_lost_readiness(run_pods):

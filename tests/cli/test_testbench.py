@@ -31,6 +31,12 @@ def test_commands_set_rules_and_read_requests_for_administrators(tmp_path: Path)
         assert "there is no rule 1" in said(path, "fault delete 1")
         assert said(path, "fault add drop --name absent") == "2\n"
         assert '"drop name=absent" never matched a request' in said(path, "fault delete 2")
+        for option, status in (("", 1), ("--optional", 0)):
+            number = said(path, f"fault add drop --name absent {option}").strip()
+            assert (
+                CliRunner().invoke(kube, ["fault", "delete", number, "--kubeconfig", path]).exit_code
+                == status
+            )
         assert "did you mean drop?" in said(path, "fault add dorp")
         before = server.advance(0)
         assert datetime.fromisoformat(said(path, "advance 1 min").strip()) - before >= timedelta(minutes=1)

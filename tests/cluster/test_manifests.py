@@ -243,7 +243,7 @@ async def test_a_record_without_uids_is_still_read(caplog):
 
 @pytest.mark.parametrize("version", [None, "1.34"])
 @on_virtual_time
-async def test_under_a_full_quota_only_an_immutable_change_gets_the_advice_to_delete(version, caplog):
+async def test_a_rejected_change_fails_the_start_and_only_an_immutable_one_gets_the_advice_to_delete(version):
     quota = """{apiVersion: v1, kind: ResourceQuota, metadata: {name: q},
       spec: {hard: {count/jobs.batch: "1", count/deployments.apps: "1"}}}"""
     job = """{apiVersion: batch/v1, kind: Job, metadata: {name: j},
@@ -255,8 +255,10 @@ async def test_under_a_full_quota_only_an_immutable_change_gets_the_advice_to_de
             "resourcequota/q", lambda each: list(each.status.used.values()) == ["1", "1"]
         )
         deployment["spec"]["strategy"] = {"type": "Recreate"}
-        await start(cluster, job.replace("first", "second"), deployment, quota, kubectl="kubectl")
+        with pytest.raises(ApiError, match=r"(?s)immutable.*To replace job.batch/j"):
+            await start(cluster, job.replace("first", "second"), deployment, quota, kubectl="kubectl")
+        with pytest.raises(ApiError, match="rollingUpdate") as rejected:
+            await start(cluster, job, deployment, quota, kubectl="kubectl")
+        assert not hasattr(rejected.value, "__notes__")
         with pytest.raises(ApiError, match="image: Required"):
             await start(cluster, job.replace("first", '""'), deployment, quota, kubectl="kubectl")
-    assert re.findall(r"kubectl delete (\S+)", caplog.text) == ["job.batch/j"]
-    assert re.search("deployment.apps/web is not updated .*rollingUpdate", caplog.text)

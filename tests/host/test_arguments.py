@@ -148,7 +148,9 @@ async def test_a_fault_rule_is_refused_or_only_fails_requests(seed):
     async with Cluster() as cluster:
         for _ in range(300):
             try:
-                rule = cluster.faults.fail(resource="secrets", **{rng.choice(fields): rng.choice(ODD)})
+                rule = cluster.faults.fail(
+                    resource="secrets", optional=True, **{rng.choice(fields): rng.choice(ODD)}
+                )
             except (TypeError, ValueError):
                 continue
             with rule, contextlib.suppress(ApiError):

@@ -68,6 +68,20 @@ def test_a_blocked_removal_fails_steps_complete(tmp_path: Path) -> None:
     assert (check.outcome, check.detail) == ("fails", "not completed: remove a1")
 
 
+@pytest.mark.parametrize(
+    "step",
+    [{"drain": "a1", "timeout": "30s"}, {"scale": "deployment/web", "replicas": 2**31}],
+    ids=["stuck", "rejected"],
+)
+def test_expectations_are_not_checked_after_a_step_that_did_not_complete(step: Tree, tmp_path: Path) -> None:
+    objects = [*NODES, *deployment("web", ["a1"]), dumps.budget("web", 0)]
+    fields = {"steps": [{"at": "10s", **step}], "expect": [{"minReady": 1}]}
+    result = play_dump(tmp_path, objects, **fields)
+    assert (result.outcome, result.expectations[0].outcome) == ("unchecked", "unchecked")
+    assert "Not checked [incomplete-step]" in format_summary(result)
+    assert play_dump(tmp_path, objects, "incomplete-step", **fields).outcome == "holds"
+
+
 def test_unserved_load_and_an_autoscaler_at_its_maximum_are_in_the_verdict_and_a_chart(
     tmp_path: Path,
 ) -> None:

@@ -201,18 +201,18 @@ async def test_a_plain_struct_works_as_a_class_even_for_a_built_in_kind(client):
     assert (after.metadata.labels, after.data) == ({"a": "b"}, {"k": "v"})
 
 
-async def test_an_object_that_does_not_fit_is_named_and_can_be_deleted(client, caplog):
+async def test_an_object_that_does_not_fit_is_named_and_can_be_deleted(client):
     await client.apply([OPEN_CRD, stored("bad", image=7), site("good")])
     why = "default/bad does not fit the class Site: spec.image: Expected `str`, got `int`"
     with pytest.raises(ClassMismatchError, match=why):
         await client.get(Site, "bad")
     with pytest.raises(TimeoutError, match=why):
         await wait_until_seen_and_time_out(client)
-    listed = await client.list(Site)
-    assert ([each.metadata.name for each in listed], listed.skipped) == (["good"], ("default/bad",))
-    assert why in caplog.text
+    with pytest.raises(ClassMismatchError, match=why):
+        await client.list(Site)
+    assert len(await client.list("sites")) == 2
     await client.delete(Site, "bad")
-    assert (await client.list(Site)).skipped == ()
+    assert [each.metadata.name for each in await client.list(Site)] == ["good"]
 
 
 async def wait_until_seen_and_time_out(client):

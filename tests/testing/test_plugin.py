@@ -8,7 +8,6 @@ import warnings
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from textwrap import dedent
-from types import SimpleNamespace
 
 import lightkube
 import pytest
@@ -58,7 +57,6 @@ class Session:
 
     def __init__(self, folder: Path, source: str, *plugins: object) -> None:
         self.failures: dict[str, pytest.TestReport] = {}
-        self.warnings: dict[str, str] = {}
         (folder / "pytest.ini").write_text("[pytest]\nasyncio_default_fixture_loop_scope = function\n")
         (folder / f"test_{folder.name}.py").write_text(f"import pytest\n{dedent(source)}")
         options = ["-q", "-s", "--tb=short", "--import-mode=importlib", "-W", "always::pytest.PytestWarning"]
@@ -71,10 +69,6 @@ class Session:
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
             self.failures[report.head_line] = report
-
-    def pytest_warning_recorded(self, warning_message: warnings.WarningMessage, nodeid: str) -> None:
-        if "kube_" in str(warning_message.message):
-            self.warnings[nodeid.partition("::")[2]] = str(warning_message.message)
 
 
 @needs.lightkube
@@ -116,7 +110,7 @@ def test_without_pytest_asyncio_kube_server_works_and_kube_cluster_says_what_to_
     assert re.search("pip install .*pytest-asyncio", failures["test_cluster"].longreprtext)
 
 
-def test_a_marker_without_effect_gives_a_warning(tmp_path: Path) -> None:
+def test_a_marker_without_effect_fails_its_test(tmp_path: Path) -> None:
     source = """
         marker = pytest.mark.kube_cluster
         pytestmark = bare = marker(nodes=0, controllers=(), scheduler=False)
@@ -131,10 +125,10 @@ def test_a_marker_without_effect_gives_a_warning(tmp_path: Path) -> None:
         @bare
         def test_twice(kube_server): pass
     """
-    session = Session(tmp_path, source)
-    assert session.status == 0
-    assert list(session.warnings) == ["test_unused", "test_positional", "test_twice"]
-    assert "neither the fixture kube_server nor kube_cluster" in session.warnings["test_unused"]
+    failures = Session(tmp_path, source).failures
+    assert list(failures) == ["test_unused", "test_positional"]
+    assert "neither the fixture kube_server nor kube_cluster" in failures["test_unused"].longreprtext
+    assert "takes only keywords" in failures["test_positional"].longreprtext
 
 
 def test_the_report_of_a_failed_test_has_what_is_not_ready(tmp_path: Path) -> None:
@@ -177,25 +171,15 @@ def test_a_blocking_call_to_the_server_on_the_same_loop_is_reported(
             with contextlib.suppress(OSError): ask()
     """
     session = Session(tmp_path, source, pytest_asyncio.plugin)
-    assert list(session.failures) == ["test_new_connection", "test_open_connection"]
-    for text in (
-        *(each.longreprtext for each in session.failures.values()),
-        session.warnings["test_shell"],
-        session.warnings["test_ignored"],
-    ):
+    assert list(session.failures) == [
+        "test_new_connection",
+        "test_open_connection",
+        "test_shell",
+        "test_ignored",
+    ]
+    for text in (each.longreprtext for each in session.failures.values()):
         assert "Use the fixture kube_server" in text
         assert re.search(r"blocked here:.*line \d+, in test_", text, re.DOTALL)
-
-
-@pytest.mark.long
-def test_the_summary_names_a_fault_that_never_matched(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    source = """
-        def test_retry(kube_server): kube_server.faults.drop(name="absent")
-    """
-    assert not Session(tmp_path, source).failures
-    assert re.search(r'"drop name=absent" never matched a request.*test_retry', capsys.readouterr().out)
 
 
 @pytest.mark.long
@@ -205,17 +189,5 @@ def test_an_unused_fault_whose_text_is_not_utf_8_is_reported_under_xdist(tmp_pat
     )
     command = [sys.executable, "-m", "pytest", "-n", "1"]
     run = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert run.returncode == 0, run.stdout
+    assert run.returncode == 1, run.stdout
     assert r'"drop name=caf\udce9" never matched a request' in run.stdout
-
-
-@pytest.mark.parametrize(
-    ("count", "ending"), [(0, []), (20, ["  p19 (in test_job)"]), (22, ["  and 2 more"])]
-)
-def test_the_summary_names_at_most_twenty_pods_that_succeeded_only_in_simulation(
-    count: int, ending: list[str]
-) -> None:
-    pods = [f"p{number:02}" for number in range(count)]
-    report = SimpleNamespace(nodeid="test_job", kube_simulated_successes=pods)
-    lines = list(plugin._describe_simulated_successes({"passed": [report]}))
-    assert lines[-2:-1] == ending

@@ -1,9 +1,9 @@
-"""The limits that pytest's summary names."""
+"""Libraries that containers would share, and the limits that pytest's summary names."""
 
 import importlib
 import sys
-from collections import Counter
 from contextlib import nullcontext
+from functools import partial
 from types import SimpleNamespace
 from unittest import mock
 
@@ -11,7 +11,6 @@ import pytest
 
 from kube import ImageRule
 from kube.simulation.network.workers import describe_other_workers
-from kube.simulation.patches import shared_libraries
 from kube.testing.seed_reports import show_notes
 from kube.testing.seeded_run import SeededRun
 from tests.simulation.network.pods import add_pod
@@ -22,10 +21,6 @@ LIMITS = {"orders": 1}
 async def main(pod):
     await asyncio.Event().wait()
 """
-SHARED_TICKETS = (
-    'containers share any global state of tickets. Pass fresh_modules=["tickets"]. '
-    'If sharing is harmless, pass checked_modules=["tickets"].'
-)
 POOL = """
 import functools, socket
 @functools.cache
@@ -58,68 +53,89 @@ def run_shop(tmp_path, monkeypatch):
     (tmp_path / "site-packages/tickets.py").write_text("left = [1]\ndef take(): left.pop()")
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.syspath_prepend(tmp_path / "site-packages")
-    monkeypatch.setattr(shared_libraries, "_USERS", Counter())
     yield run
-    for name in ("noted_shop", "tickets"):
+    for name in ("noted_shop", "tickets", "box_office"):
         sys.modules.pop(name, None)
 
 
-@pytest.mark.long
-def test_a_library_is_named_from_its_second_container_until_it_is_fresh(run_shop):
-    source = "def count():\n    from prometheus_client import Counter\ncount()"
-    assert run_shop(source, "a") == []
-    (note,) = run_shop(source, "a", fresh_modules=["tickets"])
-    assert 'Pass fresh_modules=["prometheus_client", "tickets"]' in note
-    assert run_shop(source, fresh_modules=["prometheus_client"]) == []
+TAKE = "tickets.left.pop() if tickets.left else __import__('pytest').fail('sold twice')"
 
 
 @pytest.mark.parametrize(
-    ("source", "is_named"),
+    "source",
     [
-        ("import yaml; yaml.safe_load('a')", False),
-        ("import yaml; yaml.SafeLoader.add_constructor", True),
-        ("from yaml import YAMLObject", True),
+        "import tickets",
+        "import importlib; tickets = importlib.import_module('tickets')",
+        "from box_office import tickets",
+        "def load():\n    import tickets\n    return tickets\ntickets = load()",
     ],
 )
-def test_yaml_is_named_only_if_the_code_uses_custom_tags(run_shop, source, is_named):
-    assert ('Pass fresh_modules=["yaml"]' in "".join(run_shop(source))) is is_named
+@pytest.mark.parametrize("is_loaded", [False, True])
+def test_each_container_imports_its_own_copy_of_a_library(run_shop, tmp_path, source, is_loaded):
+    (tmp_path / "site-packages/box_office.py").write_text("import tickets")
+    if is_loaded:
+        importlib.import_module("box_office")
+    assert run_shop(f"{source}\n{TAKE}") == []
+    assert importlib.import_module("tickets").left == [1]
 
 
-def test_coroutine_functions_that_share_a_library_are_referred_to_module_name(run_shop, tmp_path):
-    source = "import prometheus_client"
-    (tmp_path / "noted_shop.py").write_text(source + MAIN)
-    programs = {"web": importlib.import_module("noted_shop").main}
-    (note,) = run_shop(source, programs=programs, fresh_modules=["prometheus_client"])
-    assert "Run them as module:name" in note
-
-
-def test_an_import_that_fails_only_in_a_later_container_names_the_argument_that_helps(run_shop):
-    source = "import tickets; tickets.take()"
-    note, _ = run_shop(source)
-    assert "raised IndexError in another" in note
-    assert 'fresh_modules=["tickets"]' in note
-    assert run_shop(source, fresh_modules=["tickets"]) == []
-
-
-def test_one_line_names_the_libraries_that_are_not_known_to_be_safe(run_shop):
-    source = "import json, aiohttp, kube, tickets, structlog\ndef unused(): import missing"
-    (note,) = run_shop(source)
-    assert 'of structlog, tickets. Pass fresh_modules=["structlog", "tickets"].' in note
-    (note,) = run_shop(source, checked_modules=["structlog"])
-    assert 'of tickets. Pass fresh_modules=["tickets"].' in note
-    assert 'checked_modules=["structlog", "tickets"]' in note
-    assert run_shop(source, checked_modules=["structlog"], fresh_modules=["tickets"]) == []
-
-
-def test_a_compiled_library_is_named_but_not_suggested_as_fresh(run_shop):
-    (note,) = run_shop("import psutil, tickets")
-    assert 'fresh_modules=["tickets"]. Only real time separates the compiled code of psutil' in note
-    assert 'checked_modules=["psutil"]' in note
-
-
-def test_a_library_outside_of_site_packages_is_named(run_shop, tmp_path, monkeypatch):
+def test_a_library_outside_of_site_packages_is_copied(run_shop, tmp_path, monkeypatch):
     monkeypatch.syspath_prepend((tmp_path / "site-packages").rename(tmp_path / "editable"))
-    assert run_shop("import tickets") == [SHARED_TICKETS]
+    assert run_shop(f"import tickets\n{TAKE}") == []
+
+
+def test_containers_share_a_checked_library(run_shop):
+    with pytest.raises(pytest.fail.Exception, match="sold twice"):
+        run_shop(f"import tickets\n{TAKE}", checked_modules=["tickets"])
+
+
+def test_a_compiled_library_fails_a_test_with_two_containers_until_it_is_checked(run_shop):
+    source = "import json, aiohttp, kube, tickets, psutil\ndef unused(): import missing, numpy"
+    with pytest.raises(
+        RuntimeError, match=r'state of psutil\. Only real time .* checked_modules=\["psutil"\]'
+    ):
+        run_shop(source)
+    assert run_shop(source, "a") == []
+    assert run_shop(source, checked_modules=["psutil"]) == []
+
+
+@pytest.mark.parametrize(
+    "source", ["import yaml; yaml.SafeLoader.add_constructor", "from yaml import YAMLObject"]
+)
+def test_yaml_fails_a_test_only_if_the_code_uses_custom_tags(run_shop, source):
+    with pytest.raises(RuntimeError, match=r'Pass fresh_modules=\["yaml"\]'):
+        run_shop(source)
+
+
+def test_containers_may_share_yaml_to_load_documents(run_shop):
+    assert run_shop("import yaml; yaml.safe_load('a')") == []
+
+
+FUNCTIONS = """
+import tickets as office
+from tickets import left
+def count(): return len(left)
+class Shop:
+    async def serve(self, pod): count(); await main(pod)
+async def by_alias(pod): office.left; await main(pod)
+async def by_class(pod): await Shop().serve(pod)
+"""
+
+
+@pytest.mark.parametrize("name", ["by_alias", "by_class"])
+def test_coroutine_functions_that_use_a_library_fail_and_are_referred_to_module_name(
+    run_shop, tmp_path, name
+):
+    (tmp_path / "noted_shop.py").write_text(FUNCTIONS + MAIN)
+    module = importlib.import_module("noted_shop")
+    with pytest.raises(RuntimeError, match=r"state of tickets\. Run them as module:name"):
+        run_shop(FUNCTIONS, programs={"web": getattr(module, name)})
+    assert run_shop(FUNCTIONS, programs={"web": module.main}) == []
+
+
+def test_an_import_that_fails_only_in_a_later_container_names_the_shared_library(run_shop):
+    (note,) = run_shop("import tickets; tickets.take()", checked_modules=["tickets"])
+    assert "raised IndexError in another. They share tickets" in note
 
 
 @pytest.mark.parametrize(("names", "message"), [("tickets", "a list of names"), (["tikets"], "is not one")])
@@ -128,26 +144,12 @@ def test_a_mistake_in_checked_modules_is_refused(run_shop, names, message):
         run_shop(checked_modules=names)
 
 
-def test_a_test_whose_later_seed_adds_a_library_gets_one_line(run_shop):
-    source = "import tickets, structlog"
-    shorter, longer = run_shop(source, checked_modules=["structlog"]), run_shop(source)
-    runs = {"a[seed0]": shorter, "a[seed1]": longer, "b[seed0]": shorter}
-    reports = [SimpleNamespace(nodeid=name, kube_notes=notes) for name, notes in runs.items()]
-    lines = []
-    show_notes(SimpleNamespace(stats={"passed": reports}, write_line=lines.append))
-    assert lines == [f"kube_simulation: {longer[0]} (in a)", f"kube_simulation: {shorter[0]} (in b)"]
-
-
 def test_a_library_that_lends_a_connection_to_another_container_is_named(run_shop, tmp_path):
     (tmp_path / "site-packages/tickets.py").write_text(POOL)
     source = "import tickets; tickets.take()"
     (note,) = run_shop(source, checked_modules=["tickets"])
     assert 'add "tickets" to fresh_modules' in note
     assert run_shop(source, fresh_modules=["tickets"]) == []
-
-
-def test_an_import_that_always_fails_names_the_library_without_blaming_it(run_shop):
-    assert run_shop("import tickets; tickets.take(); tickets.take()") == [SHARED_TICKETS]
 
 
 @pytest.mark.parametrize(
@@ -164,10 +166,14 @@ def test_a_patch_of_a_fixture_is_named(run_shop, monkeypatch):
     assert "the test patches noted_shop" in note
 
 
+def test_a_patch_of_a_library_that_containers_copy_fails_the_test(run_shop):
+    with pytest.raises(RuntimeError, match=r'the test patches tickets.*checked_modules=\["tickets"\]'):
+        run_shop("import tickets", during=partial(mock.patch, "tickets.left", []))
+
+
 def test_a_patch_that_reaches_the_containers_is_not_named(run_shop):
-    assert run_shop("import tickets", during=lambda: mock.patch("noted_shop.tickets.left", [])) == [
-        SHARED_TICKETS
-    ]
+    patch = partial(mock.patch, "noted_shop.tickets.left", [])
+    assert run_shop("import tickets", during=patch, checked_modules=["tickets"]) == []
 
 
 def test_the_workers_and_time_zone_of_two_pods_are_named_once(run_shop):
@@ -213,15 +219,3 @@ def test_the_summary_merges_settings_and_names_the_tests(run_shop):
     assert library == "kube_simulation: Pass it. (in a, b, c and 2 more)"
     assert settings.startswith("kube_simulation: settings (gc.set_threshold, socket.setdefaulttimeout) were")
     assert settings.endswith("(in a)")
-
-
-def test_the_library_that_a_fresh_library_imports_is_named(run_shop, tmp_path):
-    (tmp_path / "site-packages/box_office.py").write_text("import tickets")
-    (note,) = run_shop("import box_office", fresh_modules=["box_office"])
-    assert 'state of tickets. Pass fresh_modules=["box_office", "tickets"].' in note
-    assert not run_shop("import box_office", fresh_modules=["box_office", "tickets"])
-
-
-def test_fresh_modules_is_not_suggested_if_all_shared_libraries_are_compiled(run_shop):
-    (note,) = run_shop("import psutil")
-    assert "fresh_modules" not in note

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from kube import ImageRule
+from kube import Cluster, ImageRule
 from kube.base.sources import SourceError
 from kube.simulation.network.rule_usage import RuleUsage
 from kube.testing.seeded_run import SeededRun
@@ -38,13 +38,22 @@ def test_a_module_that_raises_only_crashes_its_container(tmp_path):
     )
 
 
-def test_an_unused_rule_is_noted_only_if_an_image_was_simulated():
+def test_an_unused_rule_of_the_tests_own_cluster_is_noted_only_if_an_image_was_simulated():
     async def idle(_):
         await asyncio.Event().wait()
 
-    (note,) = run_pod({"typo": idle}).notes
+    def list_notes(programs):
+        async def test():
+            async with Cluster(programs=programs, manifests=build_pod()) as cluster:
+                await cluster.client.wait_for("pod/web")
+
+        run = SeededRun(0, is_verbose=False)
+        run.call(test, {})
+        return run.notes
+
+    (note,) = list_notes({"typo": idle})
     assert '"typo" matched no image, and these images ran no code: web.' in note
-    assert run_pod({"typo": idle, "web": idle}).notes == []
+    assert list_notes({"typo": idle, "web": idle}) == []
 
 
 @pytest.mark.parametrize("is_grouped", [False, True])

@@ -10,6 +10,7 @@ pkg/features/kube_features.go and k8s.io/api of each release.
 """
 
 from collections.abc import Iterator, Mapping
+from fnmatch import fnmatchcase
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -26,6 +27,43 @@ _POD_GROUP_GATES: Final = (*GANG_SCHEDULING_GATES, "DRAWorkloadResourceClaims")
 POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
 UPSTREAM_WATCH_COMPRESSION: Final = "WatchListCompression=true"
 """Among the enabled features only if the user has turned on that gate by name."""
+_HARMLESS_GATES: Final = (
+    *(
+        "*Cache*",
+        "*FIFO",
+        "*Informer*",
+        "*Logging*",
+        "*Tracing",
+        "Clients*",
+        "Scheduler*",
+        "Streaming*",
+        "Win*",
+    ),
+    *(
+        "APIServingWithRoutine",
+        "ConcurrentWatchObjectDecode",
+        "CRIListStreaming",
+        "EtcdRangeStream",
+        "*PLEG*",
+    ),
+    *(
+        "HPAOptimizedSelectorStore",
+        "*FastPath",
+        "NFTablesNetlink",
+        "OpportunisticBatching",
+        "Reload*",
+        "Rotate*",
+    ),
+    *(
+        "SizeBasedListCostEstimate",
+        "StaleController*",
+        "StorageNamespaceIndex",
+        "SystemdWatchdog",
+        "WatchListClient",
+    ),
+    *("CloudController*", "CPUManager*", "TopologyManager*", "KubeletInUserNamespace", "NodeSwap"),
+)
+"""Patterns of the gates without effect that change only how a component works inside, or how it uses its machine."""
 _STAGE_SWITCHES: Final = {"AllAlpha": "alpha", "AllBeta": "beta"}
 """These gates switch all alpha or all beta gates at once. A gate's own setting takes precedence."""
 _DEPENDENCIES: Final = {
@@ -153,10 +191,37 @@ def resolve_features(
     return defaults if found == defaults else found
 
 
-def list_ineffective_gates(version: str, gates: Mapping[str, bool], *, has_components: bool) -> Iterator[str]:
-    """Yields a warning for each of the valid ``gates`` that does less here than in Kubernetes.
-    ``has_components`` says whether a scheduler, controllers or kubelets run beside the API server.
+def require_followed_gates(version: str, gates: Mapping[str, bool]) -> None:
+    """Raises ValueError if one of the valid ``gates`` asks for a behaviour of a whole cluster that clients could
+    notice, and that this one lacks.
     """
+    defaults, features = _default_features(version), resolve_features(version, gates)
+    for name in sorted(defaults ^ features):
+        is_on = name in features
+        if name in FEATURE_SPECS and not _is_gate_followed(name, version, is_on=is_on):
+            raise ValueError(
+                f"the feature gate {name} can't be turned {'on' if is_on else 'off'}, because the components here don't follow it. "
+                "Leave it out, or run only the API server, as kube envtest does"
+            )
+
+
+def _is_gate_followed(name: str, version: str, *, is_on: bool) -> bool:
+    gate = FEATURE_SPECS[name]
+    if gate.effect == "none":
+        return is_on == (name in LATEST) or is_harmless_gate(name)
+    if gate.effect != "partial" or is_on == (name in LATEST):
+        return True
+    # No component can act on a field that the API server drops.
+    is_dropped = not is_on and bool(gate.fields)
+    return is_dropped or (version == LATEST.version and name in _POD_GROUP_GATES)
+
+
+def is_harmless_gate(name: str) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in _HARMLESS_GATES)
+
+
+def list_ineffective_gates(version: str, gates: Mapping[str, bool]) -> Iterator[str]:
+    """Yields a warning for each of the valid ``gates`` that the API server does not follow."""
     for name, is_on in gates.items():
         if name in _STAGE_SWITCHES:
             yield f"the feature gate {name} sets only the gates that have an effect, and only in the API server"
@@ -164,12 +229,6 @@ def list_ineffective_gates(version: str, gates: Mapping[str, bool], *, has_compo
         gate, is_latest = FEATURE_SPECS[name], is_on == (name in LATEST)
         if gate.effect == "none" and not (is_latest and is_on == gate.is_enabled_by_default(version)):
             yield f"the feature gate {name} has no effect here"
-        is_followed = version == LATEST.version and name in _POD_GROUP_GATES
-        if gate.effect == "partial" and has_components and not is_latest and not is_followed:
-            yield (
-                f"the feature gate {name} is set only in the API server: "
-                f"the scheduler, the controllers and the kubelets keep it {'off' if is_on else 'on'}"
-            )
 
 
 def _pod_group_gates(chosen: Mapping[str, bool], runtime_config: Mapping[str, bool]) -> dict[str, bool]:

@@ -17,8 +17,7 @@ from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, p
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_timer_scheduler
 from kube.base.durations import Span, parse_positive_duration, to_whole_seconds
-from kube.base.logging import USER, get_logger
-from kube.base.recent_output import RECORDERS
+from kube.base.running_test import FAULT_LISTENERS
 from kube.client.interface import WatchSink
 
 T = TypeVar("T")
@@ -26,7 +25,7 @@ T = TypeVar("T")
 
 class Rule:
     """A fault that stays active until ``remove`` is called or its ``with`` block exits. ``hits`` counts the
-    requests and watches that it has affected.
+    requests and watches that it has affected. Unless the fault is optional, it must have a hit by then.
     """
 
     def __init__(self, id_: int, spec: RuleSpec, removed: Callable[[int], None], sides: str = "") -> None:
@@ -36,16 +35,21 @@ class Rule:
         """The number of requests and watches that the rule has affected. For a fault between pods, it grows with each affected packet."""
         self._removed = removed
         self._sides = sides
-        self._is_reported = False
+        self.must_hit = not spec.optional
         self._seen = 0
         self._rng = SeededRandom(spec.seed)
         self._delayed_watches: dict[DelayedWatch, None] = {}
         self._seconds = spec.seconds or inf
+        for listener in FAULT_LISTENERS[-1:]:
+            listener(self)
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, kind: object = None, *_: object) -> None:
+        __tracebackhide__ = True
+        if kind is not None:  # the block may have ended before its request
+            self.must_hit = False
         self.remove()
 
     def __repr__(self) -> str:
@@ -54,22 +58,33 @@ class Rule:
     def remove(self) -> None:
         """Deactivates the fault. Watch events that it delayed are delivered immediately. Idempotent.
 
-        Logs a warning if the fault has affected nothing.
+        Raises AssertionError if the fault has affected nothing, and is not optional.
         """
+        __tracebackhide__ = True
+        try:
+            self.deactivate()
+        except RuntimeError:
+            self.must_hit = False  # this error says why the fault has missed its traffic
+            raise
+        self.require_hit()
+
+    def deactivate(self) -> None:
         self._removed(self.id)
-        self.report_if_unused()
         self._seconds = 0.0
         for late in tuple(self._delayed_watches):
             late.forward_due_events(everything=True)
 
-    def report_if_unused(self) -> None:
-        if not self.hits and not self._is_reported:
-            self._is_reported = True
-            # A lone surrogate in a test's log or report crashes pytest-xdist.
-            message = self.describe_lack_of_hits().encode(errors="backslashreplace").decode()
-            get_logger(USER).warning(message)
-            if RECORDERS:  # pytest hides the log of a test that passes
-                RECORDERS[-1].unused_faults.append(message)
+    def require_hit(self) -> None:
+        """Raises AssertionError, at most once."""
+        __tracebackhide__ = True
+        if self.must_hit and not self.hits:
+            self.must_hit = False
+            raise AssertionError(self.explain_failure())
+
+    def explain_failure(self) -> str:
+        # A lone surrogate in a test's report crashes pytest-xdist.
+        message = self.describe_lack_of_hits().encode(errors="backslashreplace").decode()
+        return f"{message}. If it need not happen, pass optional=True."
 
     def describe_lack_of_hits(self) -> str:
         if self._sides:
@@ -122,6 +137,8 @@ class Faults:
     Requests are selected by ``user``, ``agent``, ``verb``, ``resource``, ``namespace`` and ``name``. By
     default a rule affects every selected request. It can be limited to the ``nth`` request, the next
     ``times`` requests, or a random fraction (``share``) that is determined by ``seed``.
+
+    A rule that has affected nothing raises AssertionError when it ends, unless it has ``optional=True``.
     """
 
     def __init__(
@@ -176,7 +193,7 @@ class Faults:
         """Ends existing and new watches with status 410, which forces their clients to relist."""
         return self.add({"action": "expire-watches", **which})
 
-    def partition(self, first: str, second: str | None = None) -> Rule:
+    def partition(self, first: str, second: str | None = None, *, optional: bool = False) -> Rule:
         """Drops all packets between two groups of pods, or between ``first`` and all others. A group is
         ``"pod/NAME"``, ``"node/NAME"``, ``"zone/NAME"``, a label selector such as ``"app=web"``, or ``"test"``
         for the test's own connections.
@@ -184,11 +201,15 @@ class Faults:
         Raises RuntimeError if the fault can't be applied, as on real nodes. If that turns out only later, removing
         the rule raises it.
         """
-        return self._add_traffic_rule(RuleSpec(action="partition"), first, second)
+        return self._add_traffic_rule(RuleSpec(action="partition", optional=optional), first, second)
 
-    def delay_traffic(self, seconds: Span, first: str, second: str | None = None) -> Rule:
+    def delay_traffic(
+        self, seconds: Span, first: str, second: str | None = None, *, optional: bool = False
+    ) -> Rule:
         """Delays the packets between two groups of pods in each direction. The groups are as for ``partition``."""
-        spec = RuleSpec(action="delay-traffic", seconds=parse_positive_duration(seconds, "the delay"))
+        spec = RuleSpec(
+            action="delay-traffic", seconds=parse_positive_duration(seconds, "the delay"), optional=optional
+        )
         return self._add_traffic_rule(spec, first, second)
 
     def heal(self) -> None:
@@ -203,7 +224,11 @@ class Faults:
             )
         sides = f"between {first} and {second or 'all others'}"
         rule = Rule(next(self._ids), spec, self._remove_traffic_rule, sides)
-        traffic.add(rule, first, second)
+        try:
+            traffic.add(rule, first, second)
+        except BaseException:
+            rule.must_hit = False
+            raise
         self._traffic_rules[rule.id] = rule, traffic
         return rule
 
@@ -264,11 +289,11 @@ class Faults:
         return await send_with_injected_fault(InjectedRequestFault(delay=delay), send, self._clock.sleep)
 
 
-def remove_all(rules: Iterable[Rule]) -> None:
+def remove_all(rules: Iterable[Rule], remove: Callable[[Rule], None] = Rule.remove) -> None:
     """Removes the rules in order, even if one of them raises."""
     with ExitStack() as removals:
         for rule in reversed(tuple(rules)):
-            removals.callback(rule.remove)
+            removals.callback(remove, rule)
 
 
 async def _build_error(spec: RuleSpec, call: InterceptedCall) -> ApiError:

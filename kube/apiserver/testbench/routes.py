@@ -50,7 +50,9 @@ def build_routes(
             fields = msgspec.json.decode(body, type=dict[str, Any])
         except msgspec.DecodeError as error:
             raise ValueError(f'a rule is a JSON object such as {{"action": "drop"}}: {error}') from None
-        return _rule_to_dict(faults.add(fields))
+        rule = faults.add(fields)
+        rule.must_hit = False  # the response to its deletion tells the client
+        return _rule_to_dict(rule)
 
     async def list_rules(query: dict[str, str], _: bytes) -> object:
         return [_rule_to_dict(rule) for rule in find_rules(query)]
@@ -58,7 +60,7 @@ def build_routes(
     async def remove_rules(query: dict[str, str], _: bytes) -> object:
         found = find_rules(query)
         try:
-            remove_all(found)
+            remove_all(found, Rule.deactivate)
         except RuntimeError as error:
             raise ApiError(409, errors.CONFLICT, str(error)) from None
         return [_removed_rule_to_dict(rule) for rule in found]
@@ -152,7 +154,7 @@ def _rule_to_dict(rule: Rule) -> dict[str, Any]:
 
 def _removed_rule_to_dict(rule: Rule) -> dict[str, Any]:
     fields = _rule_to_dict(rule)
-    if not rule.hits:
+    if not rule.hits and not rule.spec.optional:
         fields["warning"] = rule.describe_lack_of_hits()
     return fields
 

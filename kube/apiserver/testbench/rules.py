@@ -52,6 +52,8 @@ class Selection(TypedDict, total=False):
     """The fraction of the matching requests to affect, from 0 to 1."""
     seed: int
     """The random seed that decides which requests are affected when the ``share`` field is set."""
+    optional: bool
+    """Whether the fault may affect no request. Otherwise that is an error."""
 
 
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
@@ -76,6 +78,7 @@ class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, re
     status: int | None = None
     retry_after: int | None = None
     seconds: float | None = None
+    optional: bool = False
 
     def matches(self, call: InterceptedCall) -> bool:
         request = call.request

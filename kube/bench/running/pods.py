@@ -180,8 +180,6 @@ class PodTracker:
         self.unready = 0
         """The pods in the phase READY that have lost their readiness."""
         self.can_lose_nodes = False
-        self.is_disrupted = False
-        """Whether a step has taken away something that the remaining pods may need."""
 
     @property
     def is_settled(self) -> bool:
@@ -190,9 +188,8 @@ class PodTracker:
     def start_step(self) -> None:
         self._operations.clear()
 
-    def end_disruption(self) -> None:
-        """New pods are judged again. The existing ones may need long to recover, because of their backoff."""
-        self.is_disrupted = False
+    def excuse_existing_pods(self) -> None:
+        """A step breaks pods on purpose. They may need long to recover, because of their backoff."""
         for record in self.records.values():
             record.was_disrupted = True
 
@@ -269,13 +266,12 @@ class PodTracker:
         if record.ready_since is None:
             record.ready_since = now
         is_unready = pod.phase != READY and not pod.is_completing
-        is_disrupted = self.is_disrupted or record.was_disrupted
         if is_unready and not record.is_unready:
             self.health.lost_readiness += 1
-            record.is_broken = not is_disrupted and not self.can_lose_nodes
+            record.is_broken = not record.was_disrupted and not self.can_lose_nodes
         if is_unready:
             record.obstacle = sys.intern(pod.status.message or pod.obstacle)
-            record.is_broken |= pod.has_crashed and not is_disrupted
+            record.is_broken |= pod.has_crashed and not record.was_disrupted
         # A Job replaces its failed pod, and its copy is ready only if it completes in the end.
         is_retried = pod.status.phase == "Failed" and any(
             each.kind == "Job" for each in pod.metadata.owner_references

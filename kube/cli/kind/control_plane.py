@@ -9,7 +9,13 @@ from typing import Any, Final
 import click
 import msgspec
 
-from kube.api.releases.features import FEATURE_SPECS, list_ineffective_gates, resolve_features
+from kube.api.releases.features import (
+    FEATURE_SPECS,
+    is_harmless_gate,
+    list_ineffective_gates,
+    require_followed_gates,
+    resolve_features,
+)
 from kube.apimachinery.time import Duration, duration_seconds
 from kube.cli.envtest.apiserver import apiserver
 from kube.cli.envtest.settings import api_settings_from_flags
@@ -186,21 +192,28 @@ def select_api_server_gates(
     return gates
 
 
-def list_gate_warnings(fields: Fields, settings: Mapping[str, Any]) -> Iterator[str]:
-    """Reports gates that the scheduler, the controllers or the kubelets would need, since they keep their defaults."""
+def check_gates(fields: Fields, settings: Mapping[str, Any]) -> None:
+    """Raises FieldError for a gate that the scheduler, the controllers or the kubelets would have to follow."""
     version = resolve_features(settings["kubernetes_version"]).version
-    yield from list_ineffective_gates(version, settings["feature_gates"], has_components=True)
+    with fields.locate_errors(_API_FLAG + "feature-gates"):
+        require_followed_gates(version, settings["feature_gates"])
+    warn(list_ineffective_gates(version, settings["feature_gates"]))
     for flag in (_SCHEDULER_FLAG + "feature-gates", _MANAGER_FLAG + "feature-gates"):
         if flag in fields.origins:
-            yield from list_component_gate_warnings(flag, take_feature_gates(fields, flag), settings)
+            check_component_gates(fields, flag, take_feature_gates(fields, flag), settings)
 
 
-def list_component_gate_warnings(
-    field: str, gates: Mapping[str, bool], settings: Mapping[str, Any]
-) -> Iterator[str]:
-    """Reports a component's gates, except those with the default or with the value that the API server has."""
+def check_component_gates(
+    fields: Fields, field: str, gates: Mapping[str, bool], settings: Mapping[str, Any]
+) -> None:
+    """Raises FieldError unless each gate is harmless, or has its default or the value that the API server has."""
     defaults = resolve_features(settings["kubernetes_version"])
     for name, is_on in gates.items():
-        is_default = name in FEATURE_SPECS and is_on == (name in defaults)
-        if not is_default and is_on != settings["feature_gates"].get(name):
-            yield f"{field}: {name} has no effect: only the API server's gates can be set"
+        is_known = name in FEATURE_SPECS and FEATURE_SPECS[name].state_in_version(defaults.version) != "gone"
+        if (is_known and is_on == (name in defaults)) or is_on == settings["feature_gates"].get(name):
+            continue
+        if is_known and not is_harmless_gate(name):
+            raise fields.error(
+                field, f"{field}: {name} can't be set, because only the API server has gates: leave it out"
+            )
+        warn([f"{field}: {name} has no effect: only the API server's gates can be set"])

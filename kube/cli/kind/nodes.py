@@ -15,7 +15,7 @@ from kube.cli.envtest import pflag
 from kube.cli.errors import warn
 from kube.cli.flags.text import split_comma_list
 from kube.cli.kind.config import UNSUPPORTED, KindConfig, KindNodeConfig
-from kube.cli.kind.control_plane import list_component_gate_warnings, take_feature_gates
+from kube.cli.kind.control_plane import check_component_gates, take_feature_gates
 from kube.cli.kind.fields import Fields, decode_value, format_value
 from kube.kubelet.config import ExtraMount
 
@@ -47,10 +47,11 @@ def build_kubelet_fields(
     def take_flag(name: str, parse: Callable[[str], T], default: T) -> T:
         return own.take(flags + name, lambda value: parse(format_value(value)), default)
 
-    gates = shared.take_mapping(_KUBELET + "featureGates", pflag.parse_bool) | take_feature_gates(
-        own, flags + "feature-gates"
+    gates = shared.take_mapping(_KUBELET + "featureGates", pflag.parse_bool)
+    check_component_gates(shared, _KUBELET + "featureGates", gates, settings)
+    check_component_gates(
+        own, flags + "feature-gates", take_feature_gates(own, flags + "feature-gates"), settings
     )
-    warn(list_component_gate_warnings("the kubelet's feature gates", gates, settings))
     labels = dict(node.labels)
     if flags + "node-labels" in own.origins:
         labels = take_flag("node-labels", _parse_pairs, dict[str, str]())

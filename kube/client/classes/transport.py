@@ -36,12 +36,18 @@ def report_mismatch(error: ClassMismatchError) -> None:
 class ClassTransport:
     """Converts the bodies and responses of requests for the kind that ``cls`` describes.
 
-    A request for one object raises ClassMismatchError if the response does not fit the class. Lists and
-    watches log such an object and go on.
+    A request raises ClassMismatchError if the response does not fit the class. Watches log such an object
+    and go on. So do lists without ``needs_whole_lists``, because one object must not stop an informer.
     """
 
     def __init__(
-        self, inner: Transport, cls: type, recent: RecentObjects, checkpoint: Checkpoint | None = None
+        self,
+        inner: Transport,
+        cls: type,
+        recent: RecentObjects,
+        checkpoint: Checkpoint | None = None,
+        *,
+        needs_whole_lists: bool = False,
     ) -> None:
         codec.inspect_class(cls)
         self._inner = inner
@@ -49,6 +55,7 @@ class ClassTransport:
         self._kind = get_api_version_and_kind(cls)[1]
         self._recent = recent
         self._checkpoint = checkpoint
+        self._needs_whole_lists = needs_whole_lists
         self._last: dict[Key, Any] = {}
         """The last instance of each listed or watched object, or None if it has never fitted. When an informer
         lists again, it stands in for a version that does not fit, which would otherwise look like a deletion.
@@ -128,6 +135,11 @@ class ClassTransport:
             try:
                 items.append(codec.decode(self._cls, each))
             except ClassMismatchError as error:
+                if self._needs_whole_lists:
+                    error.add_note(
+                        "To list all objects, pass the plural of their kind in place of the class."
+                    )
+                    raise
                 report_mismatch(error)
                 skipped.append(error.key)
                 earlier = self._last.get(error.key)
@@ -135,7 +147,7 @@ class ClassTransport:
                     items.append(earlier)
         self._last.clear()
         self._last |= dict.fromkeys(skipped) | {meta_namespace_key(each): each for each in items}
-        return replace(listed, items=tuple(items), skipped=tuple(skipped))
+        return replace(listed, items=tuple(items))
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         converter = _ConvertingSink(sink, self._cls, self._last, request.options.allow_watch_bookmarks)

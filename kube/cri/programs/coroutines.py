@@ -7,6 +7,7 @@ from typing import Any
 
 from kube.base.callbacks import to_exception
 from kube.base.concurrency.host_tasks import call_async_host_function
+from kube.base.running_test import report_error
 from kube.cri.programs.log import Stream
 
 PodFunction = Callable[[Any], Awaitable[object]]
@@ -24,8 +25,9 @@ async def run_to_exit_code(run: PodFunction, pod: object, write_log: Callable[[s
     except _NotAsyncError as error:
         write_log(f"TypeError: {error}", "stderr")
         return 1
-    except Exception:  # noqa: BLE001  # reported in the container's log
+    except Exception as error:  # noqa: BLE001  # reported in the container's log
         write_log(traceback.format_exc().removesuffix("\n"), "stderr")
+        report_error(error)
         return 1
 
 

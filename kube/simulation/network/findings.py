@@ -24,15 +24,17 @@ class Findings:
         self.warnings: dict[str, None] = {}
         self.notes: dict[str, None] = {}
         """The limits that the run has met. As warnings, they would fail tests that turn warnings into errors."""
+        self.doubts: list[str] = []
+        """Why a pass can't be trusted, with remedies. These are known only after the run, and hide no other failure."""
 
     def fail(self, error: BaseException) -> None:
         process = CURRENT_PROCESS.get()
         if self.failure is not None or (process and process.has_ended):
             return
+        self.failure = error
         if process:
             error.add_note(f"It happened in {process.name}.")
             process.record_exception(error)
-        self.failure = error
         self.on_failure()
 
     def refuse(self, what: str, why: str) -> UnsupportedIOError:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.running_test import report_error
 from kube.simulation.network.timeline import Timeline
 
 if TYPE_CHECKING:
@@ -156,6 +157,7 @@ class Process:
     def record_exception(self, error: BaseException) -> None:
         """Adds an exception that does not end the process to the timeline."""
         self._timeline.record_failure(f"{self.name} raised {error!r}")
+        report_error(error)
 
     def kill(self) -> None:
         """Stops the process's code where it is, and resets its connections. Idempotent."""

@@ -7,10 +7,11 @@ from typing import Any, Final
 
 import time_machine
 
+from kube.base.clock import VIRTUAL_START_TIME
 from kube.simulation.patches.loop import get_loop
 from kube.simulation.scope import SCOPE
 
-START_TIME: Final = 1_800_000_000
+START_TIME: Final = VIRTUAL_START_TIME
 """The time at the start of every run, in seconds since 1970."""
 _SHORTEST_SLEEP: Final = 0.0001
 """Even ``time.sleep(0)`` takes time, so that a thread which polls lets the clock advance."""

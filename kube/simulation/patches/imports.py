@@ -1,5 +1,6 @@
 """Follows the imports during a run."""
 
+import inspect
 import sys
 from contextlib import nullcontext
 from contextvars import ContextVar
@@ -11,6 +12,32 @@ from kube.simulation.patches.settings import get_settings
 
 IS_SHARED_IMPORT: Final = ContextVar("kube_shared_import", default=False)
 """Whether a module is being imported that all containers and later runs will use. Only the first run does that."""
+
+
+def run_import_statement(real: Any, name: str, *arguments: Any, **options: Any) -> Any:
+    """Unlike ``load_module``, this also sees the import of a module that is loaded already."""
+    __tracebackhide__ = True
+    is_relative = arguments[3] if len(arguments) > 3 else options.get("level")
+    if not is_relative:
+        _prepare_import(name)
+    return real(name, *arguments, **options)
+
+
+def import_module(real: Any, name: str, *arguments: Any, **options: Any) -> Any:
+    __tracebackhide__ = True
+    _prepare_import(name)
+    return real(name, *arguments, **options)
+
+
+def _prepare_import(name: object) -> None:
+    own = get_settings().fresh.containers.get(get_process())
+    if own is None or not isinstance(name, str) or not (package := name.partition(".")[0]):
+        return
+    frame = inspect.currentframe()
+    while frame and frame.f_globals.get("__name__", "").startswith("kube.simulation.patches."):
+        frame = frame.f_back
+    if frame is not None:
+        own.prepare_import(package, frame.f_globals)
 
 
 def load_module(real: Any, name: str, *arguments: Any, **options: Any) -> Any:

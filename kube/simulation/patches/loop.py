@@ -24,12 +24,12 @@ from greenlet import enable_optional_cleanup, getcurrent, greenlet
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.loop import RESOLUTION, CallbackHandle, VirtualTimeLoop
 from kube.simulation.network.hosts import Process
-from kube.simulation.patches.mocks import describe_missed_patches
+from kube.simulation.patches.mocks import report_missed_patches
 from kube.simulation.patches.native_sockets import NativeSockets
 from kube.simulation.patches.private_modules import PrivateModules, clear_library_caches
 from kube.simulation.patches.scheduler import MAX_UNWINDS, RunEnded, Scheduler, SimulatedThread
 from kube.simulation.patches.settings import ProcessSettings
-from kube.simulation.patches.shared_libraries import describe_shared_libraries
+from kube.simulation.patches.shared_libraries import SharedLibraries
 from kube.simulation.patches.state import ProcessState
 from kube.simulation.scope import SCOPE
 
@@ -140,7 +140,7 @@ class PatchedLoop(VirtualTimeLoop):
                 process.record_exception(error)
 
     def isolate_modules(self, argv: Sequence[str], directory: Path) -> None:
-        modules = PrivateModules(argv, directory, self._fresh_modules)
+        modules = PrivateModules(argv, directory, self._fresh_modules, self._checked_modules)
         self.get_state().modules = modules
         self.settings.fresh.containers[get_process()] = modules
         self.activate_modules(get_process())
@@ -471,13 +471,14 @@ class PatchedLoop(VirtualTimeLoop):
         if not self._has_network:
             return
         containers = [state.modules for state in self.states.values() if state.modules is not None]
-        for note in (
-            *describe_shared_libraries(
-                self.network.rule_usage, containers, self._fresh_modules, self._checked_modules
-            ),
-            *describe_missed_patches(self.settings.mock_targets, containers),
-        ):
+        libraries = SharedLibraries(
+            self.network.rule_usage, containers, self._fresh_modules, self._checked_modules
+        )
+        if message := libraries.describe_shared_state():
+            self.findings.doubts.append(message)
+        for note in libraries.describe_limits():
             self.findings.note(note)
+        report_missed_patches(self.settings.mock_targets, containers, self.findings)
 
 
 def _is_importing() -> bool:

@@ -4,10 +4,11 @@ import gc
 import os
 import re
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from types import ModuleType
 from typing import Any, Final
 
+from kube.simulation.network.findings import Findings
 from kube.simulation.patches.private_modules import PrivateModules
 
 _PATCHERS: Final = (
@@ -28,17 +29,27 @@ def list_targets(patcher: object) -> list[object]:
     return [each[0] for each in (*state.get("_setattr", ()), *state.get("_setitem", ()))]
 
 
-def describe_missed_patches(targets: list[object], containers: Collection[PrivateModules]) -> Iterator[str]:
+def report_missed_patches(
+    targets: list[object], containers: Collection[PrivateModules], findings: Findings
+) -> None:
     """``targets`` are the objects that the test has patched during the run."""
     copied = {name for each in containers for name in each.modules if name in sys.modules}
     if not copied:
         return
     targets = targets + _find_targets_of_fixtures()
-    for name in copied:
-        if any(_belongs_to(target, name) for target in targets):
-            yield (
-                f"the test patches {name}, but containers import their own copy, without the patch. "
-                "Configure them with environment variables, or serve a stand-in at host.test."
+    for name in sorted(copied):
+        if not any(_belongs_to(target, name) for target in targets):
+            continue
+        problem = f"the test patches {name}, but containers import their own copy, without the patch."
+        package = name.partition(".")[0]
+        if any(package in each.libraries for each in containers):
+            findings.doubts.append(
+                f'{problem} Pass checked_modules=["{package}"] to share it, '
+                f'or fresh_modules=["{package}"] if the patch is only for the test.'
+            )
+        else:
+            findings.note(
+                f"{problem} Configure them with environment variables, or serve a stand-in at host.test."
             )
 
 

@@ -53,7 +53,10 @@ class FreshCode:
         return any(any(map(pattern.match, linecache.getlines(file))) for file in files)
 
     def is_of_library(self, value: object) -> bool:
-        return get_module_name(value).partition(".")[0] in self._libraries
+        package = get_module_name(value).partition(".")[0]
+        return package in self._libraries or any(
+            package in each.libraries for each in self.containers.values()
+        )
 
 
 def _list_calling_packages() -> list[str]:

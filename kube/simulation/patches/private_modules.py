@@ -1,21 +1,25 @@
-"""Gives a container its own copies of the application's modules."""
+"""Gives a container its own copies of the application's modules, and of the libraries that those import."""
 
 import os
 import pkgutil
 import sys
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
+from typing import Any
 
 from kube.base.sources import build_module_name, find_import_name
+from kube.simulation.patches.libraries import SAFE, is_installed, is_separable
 
 
 class PrivateModules:
     """Also has the container's import path, arguments and working directory."""
 
-    def __init__(self, argv: Sequence[str], directory: Path, further: Collection[str]) -> None:
+    def __init__(
+        self, argv: Sequence[str], directory: Path, further: Collection[str], checked: Collection[str] = ()
+    ) -> None:
         """``argv`` begins with the application's module or file."""
         self.packages = _find_application_packages(argv[0], directory) | set(further)
         self.names = self.packages | {
@@ -24,9 +28,30 @@ class PrivateModules:
         """The modules of those packages that anything has imported."""
         self.modules: dict[str, ModuleType] = {}
         """The container's copies while other code runs, and the host's while the container runs."""
+        self.libraries: set[str] = set()
+        """The packages that were added when the container imported them."""
+        self.shared: dict[str, set[str]] = {}
+        """Maps each library that may have state, but can't be copied, to the container's files that import it."""
+        self._checked = checked
         self._path = list(sys.path)
         self._argv = list(argv)
         self._directory = str(directory)
+
+    def prepare_import(self, package: str, importer: Mapping[str, Any]) -> None:
+        """Hides the host's copy of a library. Call it while the container runs, with the importing module's globals."""
+        if package in self.packages or package in SAFE or package in self._checked:
+            return
+        # Shared code must keep getting the shared modules.
+        if str(importer.get("__name__")).partition(".")[0] not in self.packages or not is_installed(package):
+            return
+        if package in self.shared or not is_separable(package):
+            self.shared.setdefault(package, set()).add(importer.get("__file__") or "")
+            return
+        names = [name for name in tuple(sys.modules) if name.partition(".")[0] == package]
+        self.packages.add(package)
+        self.libraries.add(package)
+        self.names.update([package], names)
+        self.modules.update((name, sys.modules.pop(name)) for name in names)
 
     def swap(self) -> None:
         """Exchanges this object's values with the interpreter's. The second call undoes the first."""

@@ -10,26 +10,17 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import resolve_name
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any, Final
 
 from kube.base.cache import memoize
 from kube.simulation.network.rule_usage import ImportAttempt, RuleUsage
+from kube.simulation.patches.libraries import SAFE, is_installed, is_separable
 from kube.simulation.patches.private_modules import PrivateModules
 from kube.simulation.scope import is_user_file
 
-_SAFE: Final = frozenset(
-    {
-        *("aiohttp", "fastapi", "flask", "hypercorn", "quart", "starlette", "uvicorn", "werkzeug"),
-        *("aio_pika", "aiosqlite", "asyncpg", "httpx", "nats", "redis", "requests", "websockets"),
-        *("aiofiles", "aiolimiter", "anyio", "cachetools", "msgspec", "pydantic", "pydantic_settings"),
-        *("kube", "pytest", "tenacity", "typing_extensions", "yarl"),
-    }
-)
-"""In ordinary use, these keep settings and data in objects that the application creates."""
 _STATEFUL_NAMES: Final = {
     "yaml": {
         "add_constructor",
@@ -50,48 +41,65 @@ _INSEPARABLE: Final = {
     "sse_starlette": "its streams do not end when their container gets SIGTERM",
 }
 """A submodule counts if it is loaded, and a container's code imports its package."""
-# Libraries outlast a run, so the containers of earlier runs count too.
-_USERS: Final[Counter[str]] = Counter()
 _IMPORTED: Final[dict[tuple[str, str], Mapping[str, str]]] = {}
 """The environment variables with which each application was last imported successfully."""
 
 
-def describe_shared_libraries(
-    usage: RuleUsage, containers: Collection[PrivateModules], fresh: Sequence[str], checked: Sequence[str]
-) -> Iterator[str]:
-    """Yields lines for pytest's summary. Call it once, at the end of a run."""
-    of_applications: Counter[str] = Counter()
-    of_fresh_libraries: Counter[str] = Counter()
-    unknown_fresh = set(fresh).difference(_SAFE, checked)
-    for container in containers:
-        own = [each for name, each in container.modules.items() if name.partition(".")[0] not in fresh]
-        of_applications.update(_select_packages(_find_imports(own)) - container.packages.difference(fresh))
-        # A container's own copy of a library can still keep its state in a second one.
-        copies = [each for name, each in container.modules.items() if name.partition(".")[0] in unknown_fresh]
-        of_fresh_libraries.update(_select_packages(_find_imports(copies)) - container.packages)
-    of_functions: Counter[str] = Counter()
-    for function in usage.functions:
-        of_functions.update(_find_libraries_of_function(function))
-    _IMPORTED.update((each.application, each.variables) for each in usage.attempts if each.error is None)
-    for attempt in usage.attempts:
-        if attempt.error is None or _is_io_error(attempt.error):
-            continue
-        package = attempt.application[1].partition(":")[0].partition(".")[0]
-        library = _find_raising_library(attempt.error, {package, *fresh})
-        if library is not None:
-            of_applications[library] += 1  # a failed import leaves no module behind
-        if attempt.application in _IMPORTED:
-            yield from _describe_failed_import(attempt, library, fresh)
-    _USERS.update((of_applications | of_fresh_libraries) + of_functions)
-    yield from _describe_inseparable({*of_applications, *of_functions}.difference(checked), fresh)
-    # Coroutine functions share even the libraries in fresh_modules.
-    shared = (of_applications.keys() - fresh) | of_fresh_libraries.keys() | of_functions.keys()
-    unknown = shared.difference(_SAFE, sys.stdlib_module_names, checked, ["__main__"])
-    if names := {each for each in unknown if _USERS[each] > 1 and sys.modules.get(each) is not None}:
-        yield _describe_unchecked(names, fresh, checked, has_functions=not names.isdisjoint(of_functions))
+class SharedLibraries:
+    """Create it once, at the end of a run."""
+
+    def __init__(
+        self,
+        usage: RuleUsage,
+        containers: Collection[PrivateModules],
+        fresh: Sequence[str],
+        checked: Sequence[str],
+    ) -> None:
+        self._usage = usage
+        self._containers = containers
+        self._fresh = fresh
+        self._checked = checked
+        self._of_functions = Counter(
+            name for each in usage.functions for name in _find_libraries_of_function(each)
+        )
+
+    def describe_shared_state(self) -> str:
+        """Returns a message with remedies if two containers have used one copy of a library that may have state."""
+        users = self._of_functions.copy()
+        for container in self._containers:
+            users.update(name for name, files in container.shared.items() if _may_leave_state(name, files))
+        names = {name for name, count in users.items() if count > 1}.difference(SAFE, self._checked)
+        if not names:
+            return ""
+        has_functions = not names.isdisjoint(self._of_functions)
+        return _describe_unchecked(names, self._fresh, self._checked, has_functions=has_functions)
+
+    def describe_limits(self) -> Iterator[str]:
+        """Yields lines for pytest's summary."""
+        attempts = self._usage.attempts
+        private = {name for each in self._containers for name in each.packages}
+        _IMPORTED.update((each.application, each.variables) for each in attempts if each.error is None)
+        for attempt in attempts:
+            if attempt.error and not _is_io_error(attempt.error) and attempt.application in _IMPORTED:
+                yield from _describe_failed_import(
+                    attempt, _find_raising_library(attempt.error, private), self._fresh
+                )
+        own = [
+            module for each in self._containers for module in each.modules.values() if _is_user_module(module)
+        ]
+        used = _select_packages(_find_imports(own)).union(self._of_functions)
+        yield from _describe_inseparable(used.difference(self._checked), {*self._fresh, *private})
 
 
-def _describe_inseparable(packages: Collection[str], fresh: Sequence[str]) -> Iterator[str]:
+def _may_leave_state(library: str, importing_files: Collection[str]) -> bool:
+    if library not in _STATEFUL_NAMES:
+        return True
+    return library in _select_packages(
+        {name for file in importing_files for name in _list_imports(file, library)}
+    )
+
+
+def _describe_inseparable(packages: Collection[str], fresh: Collection[str]) -> Iterator[str]:
     for name, difference in _INSEPARABLE.items():
         if name.partition(".")[0] in packages and (name in sys.modules or name in fresh):
             yield (
@@ -103,13 +111,15 @@ def _describe_inseparable(packages: Collection[str], fresh: Sequence[str]) -> It
 def _describe_unchecked(
     names: set[str], fresh: Sequence[str], checked: Sequence[str], *, has_functions: bool
 ) -> str:
-    compiled = set(filter(_has_compiled_modules, names - _SEPARABLE_THOUGH_COMPILED))
+    compiled = {each for each in names - _SEPARABLE_THOUGH_COMPILED if not is_separable(each)}
     sentences = [f"containers share any global state of {', '.join(sorted(names))}."]
     if separable := names - compiled:
-        remedy = "Run them as module:name, and pass" if has_functions else "Pass"
-        sentences.append(f"{remedy} {_format_argument(separable.union(fresh))}.")
+        if has_functions:
+            sentences.append("Run them as module:name, so that each imports its own copy.")
+        if manual := separable & _SEPARABLE_THOUGH_COMPILED:
+            sentences.append(f"Pass {_format_argument(manual.union(fresh))}.")
     if compiled:
-        sentences.append(f"Only real time separates the compiled code of {', '.join(sorted(compiled))}.")
+        sentences.append(f"Only real time separates {', '.join(sorted(compiled))}.")
     argument = _format_argument((compiled or names).union(checked), "checked_modules")
     sentences.append(f"If sharing is harmless, pass {argument}.")
     return " ".join(sentences)
@@ -123,7 +133,7 @@ def _describe_failed_import(
     if library is None:
         if attempt.variables == _IMPORTED[attempt.application]:
             yield f"{problem} If it has read what the first left in a library, name that in fresh_modules."
-    elif _has_compiled_modules(library):
+    elif not is_separable(library):
         yield (
             f"{problem} They share {library}, whose compiled code fresh_modules can't separate. "
             "If its state is the cause, run the test on real time."
@@ -153,11 +163,6 @@ def _find_raising_library(error: BaseException, private: Collection[str]) -> str
     return library
 
 
-def _has_compiled_modules(package: str) -> bool:
-    modules = [each for name, each in tuple(sys.modules.items()) if name.partition(".")[0] == package]
-    return any(_get_file(each).endswith(tuple(EXTENSION_SUFFIXES)) for each in modules)
-
-
 def _get_file(module: object) -> str:
     return (vars(module).get("__file__") or "") if type(module) is ModuleType else ""
 
@@ -168,10 +173,45 @@ def _is_user_module(module: object) -> bool:
 
 def _find_libraries_of_function(function: object) -> set[str]:
     """Leaves out the user's own packages, which a coroutine function shares by design."""
-    module = inspect.getmodule(function.func if isinstance(function, partial) else function)
-    names = _find_imports([module] if _is_user_module(module) else [])
+    while isinstance(function, partial):
+        function = function.func
+    module = inspect.getmodule(function)
+    if module is None or not _is_user_module(module):
+        return set()
+    # The module is often the test's, whose other imports no container uses.
+    used = _list_used_names(function, module)
+    imports = _parse_imports(_get_file(module), module.__package__)
+    names = {name for variable, name in imports if variable in used}
+    names |= _find_imports([each for each in map(sys.modules.get, names) if _is_user_module(each)])
     own = {name.partition(".")[0] for name in names if _is_user_module(sys.modules.get(name))}
-    return _select_packages(names) - own
+    return set(filter(is_installed, _select_packages(names) - own - {""}))
+
+
+def _list_used_names(function: object, module: ModuleType) -> set[str]:
+    """Returns the names in a function's code, and in the functions and classes of its module that it refers to."""
+    names: set[str] = set()
+    pending: list[Any] = [function]
+    seen: set[int] = set()
+    for each in pending:  # the list grows during the loop, and keeps the IDs unique
+        if id(each) in seen:
+            continue
+        seen.add(id(each))
+        if isinstance(each, CodeType):
+            names.update(each.co_names, each.co_freevars)
+            pending += [*each.co_consts, *map(vars(module).get, each.co_names)]
+        elif isinstance(each, FunctionType) and each.__globals__ is vars(module):
+            pending.append(each.__code__)
+            with suppress(ValueError):  # a variable of the enclosing function has no value yet
+                pending += [cell.cell_contents for cell in each.__closure__ or ()]
+        elif isinstance(each, FunctionType | staticmethod | classmethod):
+            pending.append(getattr(each, "__wrapped__", None))
+        elif isinstance(each, MethodType):
+            pending += [each.__func__, each.__self__]
+        elif isinstance(each, type):
+            pending += vars(each).values() if each.__module__ == module.__name__ else ()
+        elif type(each).__module__ == module.__name__:
+            pending.append(type(each))
+    return names
 
 
 def _find_imports(modules: list[Any]) -> set[str]:
@@ -192,19 +232,27 @@ def _select_packages(names: Collection[str]) -> set[str]:
     return packages - stateless
 
 
+def _list_imports(file: str, package: str | None) -> set[str]:
+    return {name for _, name in _parse_imports(file, package)}
+
+
 @memoize(4096, keep=True)
-def _list_imports(file: str, package: str | None) -> frozenset[str]:
-    """The result also has ``.NAME`` for each attribute of ``_STATEFUL_NAMES`` that the file uses."""
-    names: set[str] = set()
+def _parse_imports(file: str, package: str | None) -> frozenset[tuple[str, str]]:
+    """Returns pairs of a variable and the module or member that is imported for it. The result also has
+    ``(NAME, .NAME)`` for each attribute of ``_STATEFUL_NAMES`` that the file uses.
+    """
+    names: set[tuple[str, str]] = set()
     stateful = {name for each in _STATEFUL_NAMES.values() for name in each}
     # The import has given the warnings about this source already.
     with suppress(OSError, SyntaxError, ValueError, ImportError), warnings.catch_warnings(action="ignore"):
         for node in ast.walk(ast.parse(Path(file).read_bytes())):
             if isinstance(node, ast.Import):
-                names.update(each.name for each in node.names)
+                names.update((each.asname or each.name.partition(".")[0], each.name) for each in node.names)
             elif isinstance(node, ast.ImportFrom):
                 parent = resolve_name("." * node.level + (node.module or ""), package)
-                names.update([parent], (f"{parent}.{each.name}" for each in node.names))
+                for each in node.names:
+                    variable = each.asname or each.name
+                    names.update([(variable, parent), (variable, f"{parent}.{each.name}")])
             elif isinstance(node, ast.Attribute) and node.attr in stateful:
-                names.add(f".{node.attr}")
+                names.add((node.attr, f".{node.attr}"))
     return frozenset(names)

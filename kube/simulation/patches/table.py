@@ -93,6 +93,9 @@ TABLE: Final = (
     Row("wsgiref.handlers:BaseHandler", "log_exception", caught_errors.observe_report),
     Row("falcon:Request", "log_error", caught_errors.observe_report),
     Row("bottle:HTTPError", "__init__", caught_errors.observe_report),
+    # Libraries that each container imports afresh
+    Row("builtins", "__import__", imports.run_import_statement),
+    Row("importlib", "import_module", imports.import_module),
     # Clocks
     Row("time", "monotonic perf_counter", clocks.read_seconds),
     Row("time", "monotonic_ns perf_counter_ns", clocks.read_nanoseconds),

@@ -92,7 +92,7 @@ async def test_the_server_is_ready_after_its_lists_although_its_service_is_rejec
     settings, listen = ClusterDnsSettings(service_ip="10.96.0.10"), make_socket_binder("127.0.0.1", 0)
     async with Cluster(nodes=0) as cluster, ActorSystem() as system:
         writes = cluster.faults.fail(status=403, verb="write", resource="services")
-        pods = cluster.faults.fail(status=403, resource="pods")
+        pods = cluster.faults.fail(status=403, resource="pods", optional=True)
         cluster.faults.delay(0.1, resource="namespaces")
         ref = await system.start(lambda: ClusterDns(cluster.client.transport, listen, settings), name="dns")
         address = await ref.ask(WaitForDnsReady(), timeout=60)

@@ -118,7 +118,7 @@ async def test_a_pod_is_isolated_from_its_start_until_its_deletion(kube_cluster)
         await asyncio.sleep(2)
         assert kernel.commands == []
 
-        kube_cluster.faults.fail(verb="list")
+        kube_cluster.faults.fail(verb="list", optional=True)
         for name in ("second", "third"):
             await client.create(policy(name))
             await asyncio.sleep(0.1)

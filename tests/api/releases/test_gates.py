@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube import Cluster
+from kube import Cluster, ConfigurationError
 from kube.api.releases.features import FEATURE_SPECS, LATEST, list_ineffective_gates, resolve_features
 from kube.api.releases.gated_fields import FieldMatcher
 from kube.api.types.core_v1 import Pod, PodSpec
@@ -66,7 +66,7 @@ def test_each_gate_that_can_be_changed_has_an_effect_or_a_warning(version: str) 
         if gate.state_in_version(version) not in ("on", "off") or name == "GangScheduling":
             continue  # GangScheduling follows GenericWorkload
         is_on = not gate.is_enabled_by_default(version)
-        alone = list(list_ineffective_gates(version, {name: is_on}, has_components=False))
+        alone = list(list_ineffective_gates(version, {name: is_on}))
         if gate.effect == "none":
             assert alone == [f"the feature gate {name} has no effect here"]
             continue
@@ -77,7 +77,7 @@ def test_each_gate_that_can_be_changed_has_an_effect_or_a_warning(version: str) 
 
 def test_gates_with_their_defaults_give_no_warning() -> None:
     gates = {name: name in LATEST for name in FEATURE_SPECS}
-    assert not list(list_ineffective_gates(LATEST.version, gates, has_components=True))
+    assert not list(list_ineffective_gates(LATEST.version, gates))
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,8 @@ def test_gates_with_their_defaults_give_no_warning() -> None:
         (BARE | {"kubernetes_version": "1.33"}, {"KubeletPSI": True}, ["KubeletPSI has no effect here"]),
         (BARE, {"AllAlpha": False}, ["AllAlpha sets only the gates that have an effect"]),
         (BARE, {"PodDeletionCost": False}, []),
-        ({}, {"PodDeletionCost": False, "WatchList": False, "GenericWorkload": True}, ["PodDeletionCost is set only in the API server"]),
+        ({}, {"WatchList": False, "GenericWorkload": True, "PodLevelResources": False, "PodDeletionCost": True}, []),
+        ({}, {"EventedPLEG": True}, ["EventedPLEG has no effect here"]),
     ],
 )  # fmt: skip
 async def test_a_cluster_warns_of_gates_that_do_less_than_in_kubernetes(
@@ -142,13 +143,35 @@ async def test_a_group_that_has_claims_keeps_its_claim_statuses_without_the_gate
         assert patched.status.resource_claim_statuses
 
 
+@pytest.mark.parametrize(
+    "gates",
+    [
+        {"PodDeletionCost": False},
+        {"StatefulSetRecreateStrategy": True},
+        {"QOSReserved": True},
+        {"AllAlpha": True},
+    ],
+)
+async def test_a_cluster_refuses_a_gate_that_its_components_would_have_to_follow(
+    gates: dict[str, bool],
+) -> None:
+    with pytest.raises(ConfigurationError, match="the components here don't follow it"):
+        await Cluster(feature_gates=gates).start()
+
+
+async def copy_with_components(gates: dict[str, bool], **settings: Any) -> Cluster:
+    """A snapshot keeps its gates, so that one of an earlier release still starts."""
+    async with Cluster(feature_gates=gates, **BARE | settings) as original:
+        return Cluster(snapshot=await original.snapshot(), controllers=("*",), scheduler=True)
+
+
 async def test_the_controller_reports_that_it_lacks_the_recreate_strategy() -> None:
     spec = {
         "selector": {"matchLabels": {"a": "b"}},
         "template": {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [CONTAINER]}},
         "updateStrategy": {"type": "Recreate"},
     }
-    async with Cluster(nodes=0, feature_gates={"StatefulSetRecreateStrategy": True}) as cluster:
+    async with await copy_with_components({"StatefulSetRecreateStrategy": True}) as cluster:
         await cluster.client.create(
             {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "a"}, "spec": spec}
         )
@@ -178,7 +201,8 @@ def test_all_alpha_and_all_beta_set_the_other_gates_of_their_stage(version, gate
 @pytest.mark.parametrize("is_on", [False, True], ids=["off", "on"])
 async def test_pods_run_with_all_alpha_and_beta_gates(version: str, is_on: bool) -> None:
     gates = {"AllAlpha": is_on, "AllBeta": is_on}
-    async with Cluster(nodes=1, kubernetes_version=version, feature_gates=gates) as cluster:
+    async with await copy_with_components(gates, kubernetes_version=version) as cluster:
+        await cluster.add_node("node-0")
         await cluster.client.create(POD)
         await cluster.client.wait_for("pod", "a", lambda pod: pod.status.phase == "Running")
 

@@ -145,7 +145,7 @@ def test_the_log_drops_its_oldest_requests_and_keeps_their_permissions() -> None
 
 async def test_components_are_exempt_unless_a_rule_names_them(cluster: Cluster) -> None:
     component = TypedClient(cluster.loopback.transport(UserInfo(username="system:kube-scheduler")))
-    with cluster.faults.fail(status=503), pytest.raises(ApiError, match="is forbidden"):
+    with cluster.faults.fail(status=503, optional=True), pytest.raises(ApiError, match="is forbidden"):
         await component.create(config("a"))
     with (
         cluster.faults.fail(status=429, retry_after=7, user="system:kube-*"),
@@ -221,28 +221,33 @@ async def test_a_partition_may_be_healed_before_its_block_ends() -> None:
         pass
 
     async with Cluster(nodes=1, controllers=(), programs={"web": program}) as cluster:
-        with cluster.faults.partition("test"):
+        with cluster.faults.partition("test", optional=True):
             cluster.faults.heal()
         assert list(cluster.faults) == []
 
 
-async def test_each_fault_without_a_hit_is_reported_once_by_the_clusters_stop(
-    cluster: Cluster, caplog: pytest.LogCaptureFixture
-) -> None:
+async def test_a_fault_without_a_hit_raises_once_when_it_ends(cluster: Cluster) -> None:
+    unused = cluster.faults.drop(verb="update")
     with (
-        cluster.faults.drop(verb="update") as unused,
+        pytest.raises(AssertionError, match="affected no request, although it matched 1"),
         cluster.faults.drop(nth=2),
-        cluster.faults.delay("1ms"),
     ):
         await cluster.client.create(config("a"))
+    with pytest.raises(AssertionError, match='"drop verb=update" never matched a request'):
+        unused.remove()
     unused.remove()
-    cluster.faults.drop(name="left")
-    await cluster.stop()
-    assert [each.partition(":")[0] for each in caplog.messages if "the fault" in each] == [
-        'the fault "drop nth=2" affected no request, although it matched 1',
-        'the fault "drop verb=update" never matched a request',
-        'the fault "drop name=left" never matched a request',
-    ]
+    assert list(cluster.faults) == []
+
+
+async def test_a_fault_without_a_hit_does_not_hide_the_error_of_its_block(cluster: Cluster) -> None:
+    with pytest.raises(KeyError), cluster.faults.drop():
+        raise KeyError
+
+
+async def test_a_clusters_block_raises_for_a_fault_that_is_left_without_a_hit() -> None:
+    with pytest.raises(AssertionError, match='"drop name=left" never matched'):
+        async with Cluster(nodes=0, controllers=()) as cluster:
+            cluster.faults.drop(name="left")
 
 
 async def test_a_simulated_failure_that_matches_no_node_is_reported(caplog: pytest.LogCaptureFixture) -> None:

@@ -11,6 +11,7 @@ if sys.platform != "linux":
     pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.apimachinery.config_files import ConfigFileError
+from kube.cli.errors import CommandError
 from kube.cli.kind.nodes import CONTROL_PLANE
 from kube.cli.kind.settings import Options, build_cluster_settings
 
@@ -188,24 +189,18 @@ def test_a_setting_that_would_change_a_test_is_refused_by_name(text: str, name: 
             "[0] is skipped",
         ),
         (
-            patches("kind: KubeletConfiguration, featureGates: {WatchList: false}"),
+            patches("kind: KubeletConfiguration, featureGates: {EventedPLEG: true}"),
             "oci",
-            "WatchList has no effect",
+            "EventedPLEG has no effect",
         ),
         (
             "containerdConfigPatches: ['plugins.cri.registry.config_path = \"/a\"']",
             "oci",
             "config_path has no effect",
         ),
-        (
-            "featureGates: {EphemeralContainers: true}\nnodes: [{image: 'kindest/node:v1.24.1'}]",
-            "oci",
-            "EphemeralContainers",
-        ),
         ("networking: {ipFamily: dual}", "oci", "Services have IPv4 only"),
         ("networking: {disableDefaultCNI: true}", "simulated", "disableDefaultCNI has no effect"),
         ("nodes: [{}, {}]", "oci", "share one API server"),
-        ("nodes: [{image: 'kindest/node:v1.3.7'}]", "oci", "v1.3.7 has no effect"),
         (
             "nodes: [{extraPortMappings: [{containerPort: 1, listenAddress: 0.0.0.0}]}]",
             "oci",
@@ -226,6 +221,40 @@ def test_harmless_fields_are_reported(
 ) -> None:
     translate(text, runtime)
     assert warning in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "images", [["node:v1.29.14"], ["node:v1.99.0"], ["my-node:latest"], ["node:v1.34.0", "node:v1.33.0"]]
+)
+def test_an_image_of_another_version_is_refused_unless_a_version_is_chosen(
+    images: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    text = f"nodes: {json.dumps([{'image': each} for each in images])}"
+    with pytest.raises(CommandError, match=f"{images[-1]} is not available.*--kubernetes-version"):
+        translate(text)
+    assert translate(text, kubernetes_version="1.35")["kubernetes_version"] == "1.35"
+    assert f"{images[-1]} has no effect" in capsys.readouterr().err
+
+
+def test_a_gate_that_only_the_images_version_has_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
+    text = "featureGates: {EphemeralContainers: true}\nnodes: [{image: 'kindest/node:v1.24.1'}]"
+    translate(text, kubernetes_version="1.37")
+    assert "EphemeralContainers has no effect" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "featureGates: {PodDeletionCost: false}",
+        patches("kind: KubeletConfiguration, featureGates: {QOSReserved: true}"),
+        patches(
+            "kind: ClusterConfiguration, controllerManager: {extraArgs: {feature-gates: PodDeletionCost=false}}"
+        ),
+    ],
+)
+def test_a_gate_that_no_component_follows_is_refused(text: str) -> None:
+    with pytest.raises(ConfigFileError, match=r"(PodDeletionCost|QOSReserved) can't be"):
+        translate(text)
 
 
 def test_the_image_decides_the_version_and_its_gates() -> None:

@@ -39,8 +39,7 @@ def test_a_cluster_is_created_used_and_deleted(shell: Shell) -> None:
     shell.install("--runtime simulated")
     assert shell.run("kind get clusters").stderr == "No kind clusters found.\n"
     config = HEAD + "name: shop\nnodes: [{role: control-plane}, {role: worker}, {role: worker}]"
-    said = shell.run("kind create cluster --config - --wait 1m --image kindest/node:v1.30.0", config).stderr
-    assert "Warning: the node image kindest/node:v1.30.0 has no effect" in said
+    said = shell.run("kind create cluster --config - --wait 1m --image kindest/node:v1.37.0", config).stderr
     assert 'Set kubectl context to "kind-shop"' in said
     written = kubeconfig.load(shell.kubeconfig)
     assert written.contexts[written.current_context] == {"cluster": "kind-shop", "user": "kind-shop"}

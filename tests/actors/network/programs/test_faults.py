@@ -64,7 +64,7 @@ async def is_held(rule, task):
 
 
 async def is_cut(cluster, sides, address):
-    rule = cluster.faults.partition(*sides)
+    rule = cluster.faults.partition(*sides, optional=True)
     async with connect(address) as (reader, _):
         greeting = asyncio.create_task(reader.readline())
         with rule:
@@ -148,8 +148,8 @@ async def test_a_fault_between_pods_that_share_a_listener_raises_once_it_is_used
         shared = read_variables(pods["a"])
         assert shared == read_variables(pods["b"])
         assert await is_cut(cluster, ["pod/a"], await pods["a"].address("web", 80))
-        cluster.faults.delay_traffic("1ms", "pod/a")
-        cluster.faults.partition("test")
+        cluster.faults.delay_traffic("1ms", "pod/a", optional=True)
+        cluster.faults.partition("test", optional=True)
         assert await ask_name(shared) == "web"
         with pytest.raises(RuntimeError, match="not applied exactly: the pods a and b share an address"):
             cluster.faults.heal()

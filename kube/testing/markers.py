@@ -1,0 +1,18 @@
+"""Reads the arguments of the plugin's markers."""
+
+from typing import Any, Final
+
+import pytest
+
+MARKER_USED_STASH_KEY: Final = pytest.StashKey[bool]()
+"""Is set once a cluster has got the arguments of the test's marker ``kube_cluster``."""
+
+
+def merge_markers(item: pytest.Item, name: str) -> dict[str, Any]:
+    """Merges the arguments of the markers of a test's module, class and function. The closest one wins."""
+    settings: dict[str, Any] = {}
+    for marker in reversed(list(item.iter_markers(name))):
+        if marker.args:
+            pytest.fail(f"{name} takes only keywords, as in nodes=3, not {marker.args[0]!r}", pytrace=False)
+        settings |= marker.kwargs
+    return settings

@@ -1,0 +1,191 @@
+"""The part of the pytest plugin that fails a test if something that it asked for has not happened.
+
+A rule in a marker, or a fault in a fixture, may serve several tests. It is an error only if all of them have passed
+without using it, so the last of them fails. Reports carry the evidence, because the tests may run in different workers.
+"""
+
+import sys
+from collections import Counter
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import pytest
+
+from kube.base.running_test import ERROR_LISTENERS, FAULT_LISTENERS, POD_LISTENERS, listening
+from kube.testing.failed_checks import find_failed_check
+
+if TYPE_CHECKING:
+    from kube.apiserver.testbench.faults import Rule
+    from kube.testing.marker_rules import MarkerRules
+
+_MARKERS: Final = ("kube_cluster", "kube_simulation")
+_RULE_ARGUMENTS: Final = ("programs", "simulation")
+_RULES_STASH_KEY: Final["pytest.StashKey[dict[str, MarkerRules]]"] = pytest.StashKey()
+
+
+@contextmanager
+def follow_marker_rules(item: pytest.Item, settings: Mapping[str, Any]) -> Iterator[list["MarkerRules"]]:
+    """Shows the pods of all nodes to the rules in a test's settings."""
+    rules = {name: _parse_rules(name, settings[name]) for name in _RULE_ARGUMENTS if settings.get(name)}
+    item.stash[_RULES_STASH_KEY] = rules
+    with ExitStack() as listeners:
+        for each in rules.values():
+            listeners.enter_context(listening(POD_LISTENERS, each.observe_pod))
+        yield list(rules.values())
+
+
+def _parse_rules(argument: str, value: object) -> "MarkerRules":
+    from kube.testing.marker_rules import MarkerRules  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+
+    return MarkerRules(argument, value)
+
+
+def _find_argument(item: pytest.Item, argument: str) -> tuple[str, object]:
+    """Returns the ID of the closest node whose marker has the argument, and its value."""
+    for node, marker in item.iter_markers_with_node():
+        if marker.name in _MARKERS and argument in marker.kwargs:
+            return node.nodeid, marker.kwargs[argument]
+    return "", None
+
+
+def _is_imported(value: object, item: pytest.Item) -> bool:
+    """Returns whether another module than the test's has the value, so that any test may use it."""
+    others = (each for each in tuple(sys.modules.values()) if each is not getattr(item, "module", None))
+    return any(value is each for module in others for each in tuple(getattr(module, "__dict__", {}).values()))
+
+
+class Requirements:
+    def __init__(self) -> None:
+        self._items: dict[str, pytest.Item] = {}
+        """All tests that pytest has seen, even those that it does not run."""
+        self._unread: set[str] = set()
+        """The IDs of the directories, modules and classes whose tests are unknown."""
+        self._descriptions: dict[tuple[str, int], set[str]] = {}
+        self._fixture_faults: dict[str, tuple[str, list[Rule]]] = {}
+        """For each fixture's name, the ID of the node that defines it, and the faults that it has added."""
+        self._passes_without_use: Counter[str] = Counter()
+        self._failed_check: BaseException | None = None
+        self._has_raised_check = False
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_make_collect_report(
+        self, collector: pytest.Collector
+    ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+        report = yield
+        self._unread.discard(collector.nodeid)
+        for node in report.result:
+            if isinstance(node, pytest.Item):
+                self._items[node.nodeid] = node
+            else:
+                self._unread.add(node.nodeid)
+        return report
+
+    # Assertions in pods and reconcilers
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self) -> Generator[None, object, object]:
+        self._failed_check, self._has_raised_check = None, False
+        with listening(ERROR_LISTENERS, self._on_error):
+            return (yield)
+
+    def _on_error(self, error: BaseException) -> None:
+        if self._failed_check is None and (failed := find_failed_check(error)) is not None:
+            failed.add_note("It was raised in a pod or a reconciler.")
+            self._failed_check = failed
+
+    def _raise_failed_check(self) -> None:
+        __tracebackhide__ = True
+        if self._failed_check is not None and not self._has_raised_check:
+            self._has_raised_check = True
+            raise self._failed_check
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_teardown(self) -> Generator[None, None, None]:
+        __tracebackhide__ = True
+        yield
+        self._raise_failed_check()
+
+    # Faults
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(
+        self, fixturedef: "pytest.FixtureDef[object]"
+    ) -> Generator[None, object, object]:
+        faults: list[Rule] = []
+        with listening(FAULT_LISTENERS, faults.append):
+            result = yield
+        required = [each for each in faults if each.must_hit]
+        for fault in required:
+            fault.must_hit = False
+        self._fixture_faults[fixturedef.argname] = fixturedef.baseid, required
+        return result
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_call(self) -> Generator[None, None, None]:
+        __tracebackhide__ = True
+        faults: list[Rule] = []
+        try:
+            with listening(FAULT_LISTENERS, faults.append):
+                yield
+            for fault in faults:
+                fault.require_hit()
+        finally:
+            for fault in faults:
+                fault.must_hit = False
+            self._raise_failed_check()  # it may be the reason why the test itself has failed
+
+    # What several tests may share
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(
+        self, item: pytest.Item
+    ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+        report = yield
+        if report.when == "call" and report.passed:
+            # Further attributes of a report reach the main process of pytest-xdist.
+            vars(report)["kube_unused"] = dict(
+                (*self._list_unused_rules(item), *self._list_unused_faults(item))
+            )
+        return report
+
+    def _list_unused_rules(self, item: pytest.Item) -> Iterator[tuple[str, int]]:
+        """Yields a message for each, with the number of tests that have the rule."""
+        for argument, rules in item.stash.get(_RULES_STASH_KEY, {}).items():
+            place, value = _find_argument(item, argument)
+            if not rules.unmatched or self._has_unknown_tests("" if _is_imported(value, item) else place):
+                continue
+            of_tests = [self._describe_rules(each, argument) for each in self._items.values()]
+            for description in rules.unmatched:
+                message = f"{description}. Correct it, or give it the field optional=True."
+                yield message, sum(description in each for each in of_tests)
+
+    def _describe_rules(self, item: pytest.Item, argument: str) -> set[str]:
+        _, value = _find_argument(item, argument)
+        key = argument, id(value)
+        if key not in self._descriptions:
+            self._descriptions[key] = set()
+            with suppress(Exception):  # that test reports its own mistake
+                self._descriptions[key] = set(_parse_rules(argument, value).unmatched if value else ())
+        return self._descriptions[key]
+
+    def _list_unused_faults(self, item: pytest.Item) -> Iterator[tuple[str, int]]:
+        for name in getattr(item, "fixturenames", ()):
+            place, faults = self._fixture_faults.get(name, ("", []))
+            for fault in faults:
+                if not fault.hits and not self._has_unknown_tests(place):
+                    tests = (each for nodeid, each in self._items.items() if nodeid.startswith(place))
+                    count = sum(name in getattr(each, "fixturenames", ()) for each in tests)
+                    yield f"in the fixture {name}, {fault.explain_failure()}", count
+
+    def _has_unknown_tests(self, place: str) -> bool:
+        return any(each.startswith(place) for each in self._unread)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> Generator[None, None, None]:
+        unused: dict[str, int] = getattr(report, "kube_unused", {})
+        self._passes_without_use.update(unused.keys())
+        if messages := [each for each, count in unused.items() if self._passes_without_use[each] == count]:
+            report.outcome = "failed"
+            report.longrepr = "\n".join(messages)
+        yield
