@@ -31,7 +31,11 @@ class MarkerRules:
         config = ClusterConfig(**settings)
         rules: list[_Rule] = [*config.image_rules]
         if (script := config.script) is not None:
-            rules += [*script.pods, *script.images, *script.failures]
+            # A rule without a behaviour only exempts pods from strict, so a mistake in it shows by itself.
+            rules += [
+                each for each in script.pods if each.containers or each.script.specified_fields_as_strings
+            ]
+            rules += [*script.images, *script.failures]
         self.unmatched = {_describe_rule(each): each for each in rules if not each.optional}
         """The required rules that have matched nothing so far, by a description that is equal for equal rules."""
 

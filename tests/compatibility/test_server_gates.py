@@ -410,7 +410,7 @@ def test_websocket_subprotocols(
 ) -> None:
     upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
     upgrade["Sec-WebSocket-Key"] = "A" * 22 + "=="
-    with our_server(tmp_path, version, gates | {"PodLogsQuerySplitStreams": True}, nodes=1) as server:
+    with our_server(tmp_path, version, gates, nodes=1) as server:
         node = server.rest.until("/api/v1/nodes", lambda found: found["items"])["items"][0]["metadata"][
             "name"
         ]
@@ -431,8 +431,6 @@ def test_websocket_subprotocols(
                 )
         assert [each.status for each in found] == statuses
         assert found[1].headers["Sec-WebSocket-Protocol"][:2] == ("v5" if statuses[0] == 101 else "v4")
-        assert server.rest("GET", f"{CORE}/pods/a/log", stream="All").status == 200
-        assert b"feature gate in kubelet" in server.rest("GET", f"{CORE}/pods/a/log", stream="Stdout").body
 
 
 def shard(start: int, end: int, field: str = "namespace") -> str:

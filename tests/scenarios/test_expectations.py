@@ -70,8 +70,8 @@ def test_a_blocked_removal_fails_steps_complete(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "step",
-    [{"drain": "a1", "timeout": "30s"}, {"scale": "deployment/web", "replicas": 2**31}],
-    ids=["stuck", "rejected"],
+    [{"drain": "a1", "timeout": "30s"}, {"drain": "a1", "each": "remove", "timeout": "30s"}],
+    ids=["drain", "removal"],
 )
 def test_expectations_are_not_checked_after_a_step_that_did_not_complete(step: Tree, tmp_path: Path) -> None:
     objects = [*NODES, *deployment("web", ["a1"]), dumps.budget("web", 0)]

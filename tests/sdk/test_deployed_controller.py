@@ -134,7 +134,7 @@ async def test_the_probes_and_metrics_follow_the_controller():
 
     async with Cluster(**BARE) as cluster, aiohttp.ClientSession() as http:
         await cluster.client.apply([secret(name) for name in ("good", "later", "bad")])
-        refusal = cluster.faults.fail(verb="list", resource="secrets", status=403)
+        refusal = cluster.faults.fail(verb="list", resource="secrets", status=403, optional=True)
         controller = Controller("secrets", reconcile, name="keys", workers=2)
         async with controller.running(cluster.client, listen=("127.0.0.1", 0)) as url:
             assert await get("/healthz") == (200, "ok")

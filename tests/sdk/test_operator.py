@@ -110,7 +110,7 @@ async def test_cached_reads_send_no_request_unless_they_would_miss_an_own_write(
                 assert await list_names() == names
                 assert bool(await own.cached.get("secret/a", missing_ok=True)) == ("a" in names)
             await asyncio.sleep(1)
-            with cluster.faults.fail(resource="secrets", status=500):
+            with cluster.faults.fail(resource="secrets", status=500, optional=True):
                 assert await list_names() == names
                 assert await own.cached.get("secret/none", missing_ok=True) is None
         with pytest.raises(LookupError, match="pods are not cached"):

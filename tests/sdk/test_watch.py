@@ -85,7 +85,7 @@ async def test_a_reader_that_takes_one_event_per_iteration_sees_a_rollout_of_100
 async def test_a_reader_that_is_far_behind_needs_no_second_request(cluster, client):
     names = [f"map-{number}" for number in range(2500)]
     async with client.watch(ConfigMap, label_selector="app=web") as events:
-        cluster.faults.fail(verb="watch", status=403)
+        cluster.faults.fail(verb="watch", status=403, optional=True)
         for name in names:
             await cluster.client.create(config_map(name, 8000))
         assert await take(events, len(names)) == [("ADDED", name) for name in names]
@@ -134,7 +134,7 @@ async def test_a_field_selector_applies_to_existing_objects_and_to_changes(clien
 
 async def test_a_user_who_may_watch_but_not_list_gets_the_existing_objects(cluster, client):
     await cluster.client.create(config_map("old"))
-    cluster.faults.fail(verb="list", status=403)
+    cluster.faults.fail(verb="list", status=403, optional=True)
     async with client.watch(ConfigMap, label_selector="app=web") as events:
         assert await take(events, 1) == [("ADDED", "old")]
         cluster.faults.break_watches(times=1)
@@ -227,9 +227,9 @@ class World:
     async def disturb(self, *, restarts, compacts):
         roll = self.rng.random()
         if roll < 0.03:
-            self.cluster.faults.break_watches(times=1)
+            self.cluster.faults.break_watches(times=1, optional=True)
         elif roll < 0.05:
-            self.cluster.faults.fail(verb="watch", status=self.rng.choice([408, 503]), times=1)
+            self.cluster.faults.fail(verb="watch", status=self.rng.choice([408, 503]), times=1, optional=True)
         elif roll < 0.06 and restarts:
             await self.cluster.stop()
             self.cluster = Cluster(**self.settings)

@@ -226,7 +226,7 @@ async def test_an_operator_with_webhooks_is_ready_before_it_can_list():
     operator = Operator([Controller(SiteV2, do_nothing)], webhooks=[Webhook(Site, convert=[to_v2, from_v2])])
     async with Cluster(**BARE, manifests=[Site, SiteV2]) as cluster:
         await cluster.client.discover(SiteV2)
-        cluster.faults.fail(resource="sites")
+        cluster.faults.fail(resource="sites", optional=True)
         async with (
             operator.running(cluster.client, listen=("127.0.0.1", 0)) as url,
             aiohttp.request("GET", f"{url}/readyz") as response,

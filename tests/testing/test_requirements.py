@@ -112,6 +112,8 @@ def test_a_rule_passes_if_it_is_optional_or_has_matched_a_deleted_or_pending_pod
     source = """
         @cluster(simulation=rule(image="wbe", optional=True), programs=[ImageRule(image="bd", run=idle, optional=True)])
         def test_optional(kube_server): pass
+        @cluster(simulation={"strict": True, "pods": [{"image": "unused"}]})
+        def test_exemption(kube_server): pass
         @cluster(manifests=WEB, simulation=rule(image="web"))
         def test_deleted(kube_server):
             kube_server.client.wait_for("pod/web")

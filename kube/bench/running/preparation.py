@@ -233,6 +233,13 @@ class Preparation:
                 self._encode(tree),
                 parse_goal(until) if until and source in awaited else _choose_goal(source),
             )
+        is_judged = until or not self.plan.workloads[name].watch or any(each.has_pods for each in sources)
+        if not is_judged and (custom := next((each for each in sources if each.is_custom), None)):
+            raise custom.error_at(
+                (),
+                "nothing says when this custom resource is ready: give a condition, as in --until Ready. "
+                "To measure only its creation, give --until create",
+            )
 
     def _check_patch(self, step: Step, index: int) -> None:
         """No object exists yet, so the server checks a patched copy. Without merged lists, only its syntax counts."""

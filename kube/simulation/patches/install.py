@@ -187,10 +187,12 @@ def _is_mock(function: object) -> bool:
     return hasattr(function, "mock_calls")
 
 
-def _apply_rows(rows: dict[str, list[Row]], undo: ExitStack, module: str) -> None:
-    """Applies the rows of a module, and removes them from ``rows``."""
-    for row in rows.pop(module, ()):
-        _apply_row(row, undo)
+def _apply_rows(rows: dict[str, list[Row]], patched: set[object], undo: ExitStack, name: str) -> None:
+    """Applies the rows of a module once to each copy of it. ``patched`` has those copies."""
+    if name in rows and (module := sys.modules.get(name)) is not None and module not in patched:
+        patched.add(module)
+        for row in rows[name]:
+            _apply_row(row, undo)
 
 
 def _restore_after_containers(loop: VirtualTimeLoop, restore: Callable[[], None]) -> None:
@@ -214,13 +216,13 @@ def install_patches(any_loop: VirtualTimeLoop) -> Iterator[None]:
         settings = ProcessSettings(any_loop.findings) if loop is None else loop.settings
         settings.save(is_patched=loop is not None)
         undo.callback(_restore_after_containers, any_loop, settings.restore)
-        pending: dict[str, list[Row]] = {}
+        rows: dict[str, list[Row]] = {}
         for row in TABLE:
             if loop is not None or row.is_unconditional or row.is_for_settings:
-                pending.setdefault(row.owner.partition(":")[0], []).append(row)
-        for module in list(pending):
-            if module in sys.modules:
-                _apply_rows(pending, undo, module)
+                rows.setdefault(row.owner.partition(":")[0], []).append(row)
+        apply_rows = partial(_apply_rows, rows, set(), undo)
+        for module in rows:
+            apply_rows(module)
         if loop is not None:
             gc.unfreeze()  # the search for references can't see frozen objects
             undo.enter_context(_ALIASES.replace())
@@ -233,7 +235,7 @@ def install_patches(any_loop: VirtualTimeLoop) -> Iterator[None]:
         else:
             SCOPE.settings = settings
             undo.callback(setattr, SCOPE, "settings", None)
-        settings.after_import = partial(_apply_rows, pending, undo)
+        settings.after_import = apply_rows
         with settings.monkey_patches.watch():
             try:
                 yield

@@ -13,6 +13,7 @@ SAFE: Final = frozenset(
         *("aiohttp", "fastapi", "flask", "hypercorn", "quart", "starlette", "uvicorn", "werkzeug"),
         *("aio_pika", "aiosqlite", "asyncpg", "httpx", "nats", "redis", "requests", "websockets"),
         *("aiofiles", "aiolimiter", "anyio", "cachetools", "msgspec", "pydantic", "pydantic_settings"),
+        *("psycopg", "psycopg_pool"),
         *("kube", "pytest", "_pytest", "tenacity", "typing_extensions", "yarl", "__main__"),
         # The libraries above use these, and would not recognize the classes of a second copy.
         *(

@@ -30,7 +30,7 @@ VOLUME = {
 
 def test_a_harmful_run_is_refused_before_any_write_with_the_object_and_the_flag(server):
     server.client.apply(obj("PersistentVolume", "spare", spec=VOLUME))
-    server.faults.fail(status=500, verb="create", agent="kube-bench")
+    server.faults.fail(status=500, verb="create", agent="kube-bench", optional=True)
     mount = {"name": "a", "persistentVolumeClaim": {"claimName": "live"}}
     for tree, options, message in (
         (

@@ -141,7 +141,7 @@ def test_a_singleton_refers_to_the_first_copy_and_the_last_copy_is_tried(fake):
     [("Secret", {}, [False, False]), ("Secret", GUEST, [True, True]), ("Page", GUEST, [True, False])],
 )
 def test_a_shared_namespace_is_watched_by_label_except_for_an_operators_pods(fake, kind, options, selectors):
-    prepared = prepare(fake, plan_of(obj(kind), **options))
+    prepared = prepare(fake, plan_of(obj(kind), until="create", **options))
     assert [
         "labelSelector" in each for each in (prepared.templates["a"][0].query, prepared.pod_query)
     ] == selectors
@@ -201,3 +201,9 @@ def test_a_patch_is_refused_only_for_what_a_dry_run_can_tell(fake, form, status,
     plan = plan_of(pod(), patch_step(spec={}) | {"type": form}, **GUEST)
     with pytest.raises(ConfigurationError, match=r"steps\[1\]\.with") if is_refused else nullcontext():
         prepare(fake, plan)
+
+
+def test_custom_resources_without_pods_need_a_condition(fake):
+    with pytest.raises(ConfigurationError, match=r"nothing says when .* --until create"):
+        prepare(fake, plan_of([obj("Page")]))
+    prepare(fake, plan_of([obj("Page")], until="create"))

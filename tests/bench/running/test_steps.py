@@ -149,7 +149,7 @@ def test_a_resumed_watch_and_a_throttled_request_get_notes(fake, start):
     ("tree", "until", "step", "notes"),
     [
         (PAGE, "Ready", RELABEL, 1),
-        (PAGE, "", RELABEL, 0),
+        (PAGE, "create", RELABEL, 0),
         (PAGE, "create", RESIZE, 0),
         (pvc(), "Ready", RELABEL, 0),
         (workload("Job"), "Ready", RELABEL, 0),
@@ -186,12 +186,16 @@ def test_an_object_that_has_vanished_can_be_deleted_but_not_patched(fake, start,
         assert seconds(measure(), "copy gone") == [0]
 
 
-@pytest.mark.parametrize("until", ["", "Ready"])
+@pytest.mark.parametrize("until", ["create", "Ready"])
 def test_an_object_may_vanish_before_its_response_only_if_it_was_ready(fake, start, until):
     measure = start(PAGE, until=until)
     fake.delay("POST", 2)
     fake.remove(FIRST_PAGE, after=1)
-    with pytest.raises(BenchmarkError, match="deleted before it became ready") if until else nullcontext():
+    with (
+        pytest.raises(BenchmarkError, match="deleted before it became ready")
+        if until == "Ready"
+        else nullcontext()
+    ):
         assert seconds(measure()) == [2]
 
 
@@ -315,7 +319,7 @@ def test_a_long_timeline_is_thinned_and_shows_copies_if_there_are_no_pods(pods, 
 
 @pytest.mark.parametrize(("tree", "owners"), [(SECRET, {}), (PAGE, {"pages/default/web-0": "0"})])
 def test_only_custom_resources_are_remembered_as_owners(fake, tree, owners):
-    plan = plan_of(tree, GET)
+    plan = plan_of(tree, GET, until="create" if tree is PAGE else "")
     with Generator() as generator:
         run = runner.Run(generator, prepare(fake, plan, has_namespace=True), None)
         for step in plan.steps:

@@ -134,7 +134,10 @@ async def _(world):
     assert await world.client.get("secret/absent", missing_ok=True) is None
     with suppress(kube.InvalidError):
         await world.client.create(Secret(metadata=ObjectMeta(name="In_valid")))
-    with world.cluster.faults.drop(resource="secrets", name="dropped"), suppress(kube.ApiError):
+    with (
+        world.cluster.faults.drop(resource="secrets", name="dropped", optional=True),
+        suppress(kube.ApiError),
+    ):
         await world.client.delete("secret/dropped")
 
 
@@ -158,7 +161,7 @@ async def _(world):
     ) as events:
         assert (await read_impatiently(events.__anext__)).type == "ADDED"
         if not isinstance(world.cluster, Awaited):  # there, an interruption could leave the rule in force
-            world.cluster.faults.break_watches(resource=SLOW_KIND).remove()
+            world.cluster.faults.break_watches(resource=SLOW_KIND, optional=True).remove()
         await world.client.delete(created)
         assert (await read_impatiently(events.__anext__)).type == "DELETED"
         await close_repeatedly(events.aclose)
@@ -252,7 +255,7 @@ for _name, _wrap in {"Controller": lambda each: each, "Operator": lambda each: O
 async def _(world):
     async with world.cluster.running(create_controller([])):
         await world.cluster.report()
-    with world.cluster.faults.fail(resource="podtemplates") as rule:
+    with world.cluster.faults.fail(resource="podtemplates", optional=True) as rule:
         rule.remove()
 
 

@@ -44,7 +44,9 @@ async def test_a_cached_list_shows_the_own_write_whenever_the_watch_catches_up(i
         async with Controller("secrets", reconcile).running(cluster.client):
             own = await clients.get()
             await asyncio.sleep(1)
-            await interrupt(write_and_list(own), faults.delay_watches(resource="secrets").remove)
+            await interrupt(
+                write_and_list(own), faults.delay_watches(resource="secrets", optional=True).remove
+            )
 
 
 @at_each_iteration

@@ -71,7 +71,7 @@ class World:
         }
 
     async def prepare(self):
-        self.cluster.faults.delay(0.02, verb="watch", resource=SLOW_KIND)
+        self.cluster.faults.delay(0.02, verb="watch", resource=SLOW_KIND, optional=True)
         for name in ("web", "simulated"):
             await self.client.wait_for("pod", name, "Ready", timeout=300)
 

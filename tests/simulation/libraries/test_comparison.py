@@ -28,6 +28,7 @@ SERVERS = {
     "nats": "NATS",
     "aio_pika": "RABBITMQ",
 }
+COMPILED = ["pendulum", "psutil", "sqlalchemy", "tornado"]
 REFUSED = {"tornado": "connect on a non-blocking socket"}
 
 
@@ -74,7 +75,7 @@ def run_as_containers(name, servers):
     rules = [ImageRule(image="web", app="library_trials:app", directory=str(APP), environment=variables)]
     if name in SERVERS:
         rules.append(ImageRule(image="db", address=servers[SERVERS[name]]))
-    return simulate(test, programs=rules, fresh_modules=["prometheus_client", "django"])
+    return simulate(test, programs=rules, checked_modules=COMPILED)
 
 
 def test_each_library_agrees_with_real_processes_or_is_refused_by_name(

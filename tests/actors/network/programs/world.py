@@ -125,7 +125,11 @@ class World(AsyncExitStack):
 
     @contextmanager
     def fault(self, first, second=None, seconds=None):
-        rule = Rule(1, RuleSpec(action="delay-traffic" if seconds else "partition", seconds=seconds), id)
+        rule = Rule(
+            1,
+            RuleSpec(action="delay-traffic" if seconds else "partition", seconds=seconds, optional=True),
+            id,
+        )
         self.network.faults.add(rule, first, second)
         yield rule
         self.network.faults.remove(rule)
