@@ -20,7 +20,7 @@ def report_error(error: BaseException) -> None:
 
 
 @contextmanager
-def listening(listeners: list[T], listener: T) -> Iterator[None]:
+def listening(listeners: list[Callable[[T], None]], listener: Callable[[T], None]) -> Iterator[None]:
     listeners.append(listener)
     try:
         yield

@@ -35,11 +35,6 @@ def _cancel_on_failure(loop: VirtualTimeLoop) -> Iterator[None]:
         task = None
 
 
-def _fail_on_failed_check(loop: VirtualTimeLoop, error: BaseException) -> None:
-    if (failed := find_failed_check(error)) is not None:
-        loop.findings.fail(failed)
-
-
 class SeededRun:
     def __init__(
         self,
@@ -71,9 +66,14 @@ class SeededRun:
     def call(self, test: _Test, arguments: dict[str, Any], rules: Sequence[MarkerRules] = ()) -> None:
         __tracebackhide__ = True
         loop = self._create_loop()
+
+        def on_error(error: BaseException) -> None:
+            if (failed := find_failed_check(error)) is not None:
+                loop.findings.fail(failed)
+
         handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
         try:
-            with listening(ERROR_LISTENERS, partial(_fail_on_failed_check, loop)):
+            with listening(ERROR_LISTENERS, on_error):
                 run_strictly(self._run_with_cluster(loop, test, arguments, rules), loop)
         except BaseException:
             for doubt in loop.findings.doubts:

@@ -15,12 +15,6 @@ HOURLY = """{apiVersion: batch/v1, kind: CronJob, metadata: {name: a}, spec: {sc
   {template: {spec: {restartPolicy: Never, containers: [{name: a, image: a, command: ["true"]}]}}}}}}"""
 
 
-async def test_a_transaction_is_true_only_if_it_has_succeeded():
-    async with kube.open_store() as store:
-        assert await store.optimistic_put(b"a", b"1", 0)
-        assert not await store.optimistic_put(b"a", b"2", 0)
-
-
 class Writer(Actor[str]):
     def receive(self, message):
         raise OSError(message)

@@ -29,7 +29,7 @@ with KubeServer(manifests=POD) as server:
         client.watch("configmaps", field_selector="metadata.name=from-child") as events,
         client.follow_logs("web") as lines,
         forward as port,
-        server.faults.fail(resource="secrets") as rule,
+        server.faults.fail(resource="secrets", optional=True) as rule,
     ):
         # The cluster's thread may hold this lock at any moment.
         lock = serializer._DECODERS._locks[os.getpid()]

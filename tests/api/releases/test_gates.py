@@ -149,7 +149,7 @@ async def test_a_group_that_has_claims_keeps_its_claim_statuses_without_the_gate
         {"PodDeletionCost": False},
         {"StatefulSetRecreateStrategy": True},
         {"QOSReserved": True},
-        {"AllAlpha": True},
+        {"AllBeta": False},
     ],
 )
 async def test_a_cluster_refuses_a_gate_that_its_components_would_have_to_follow(

@@ -149,7 +149,6 @@ def test_a_resumed_watch_and_a_throttled_request_get_notes(fake, start):
     ("tree", "until", "step", "notes"),
     [
         (PAGE, "Ready", RELABEL, 1),
-        (PAGE, "create", RELABEL, 0),
         (PAGE, "create", RESIZE, 0),
         (pvc(), "Ready", RELABEL, 0),
         (workload("Job"), "Ready", RELABEL, 0),

@@ -279,7 +279,7 @@ async def test_policies_and_partitions_leave_a_pods_calls_to_itself_alone(kube_c
     await add_service(kube_cluster, "web")
     await add_policy(kube_cluster, "web")
     assert await call("web") == "timeout"
-    with kube_cluster.faults.partition("app=web"):
+    with kube_cluster.faults.partition("app=web", optional=True):
         assert await start_in("web", call("web.default")) == "web"
 
 

@@ -62,14 +62,12 @@ async def test_a_watch_ends_with_its_block_and_can_still_be_a_task(store):
     (await asyncio.ensure_future(store.watch(b"a"))).cancel()
 
 
-async def test_testing_a_failed_transaction_with_if_warns(store, caplog):
+async def test_a_failed_transaction_is_false(store):
     assert await store.optimistic_put(b"a", b"", 0)
     async with store.lock("job") as held:
         assert await store.txn(Txn((held.guard,), (Put(b"a", b"1"),)))
-    assert ".succeeded" not in caplog.text
-    assert await store.optimistic_put(b"a", b"", 0)
-    assert await store.txn(Txn((held.guard,), (Put(b"a", b"2"),)))
-    assert caplog.text.count(".succeeded") == 2
+    assert not await store.optimistic_put(b"a", b"", 0)
+    assert not await store.txn(Txn((held.guard,), (Put(b"a", b"2"),)))
 
 
 @pytest.mark.long
