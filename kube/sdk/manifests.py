@@ -2,20 +2,14 @@
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-import msgspec
-
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
-from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.classes import codec
 from kube.sdk.crd.replacement import require_all_fields
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
-
-if TYPE_CHECKING:
-    from kube.sdk.client import Client
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
 """Decodes a manifest item into (typed object, error or None). The error reports unknown fields. Raise it only
@@ -62,21 +56,22 @@ async def apply(
     return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
 
 
-async def require_complete_classes(client: "Client", items: Sequence[ManifestItem]) -> None:
-    """Raises ApiError (400) if the CRD of a class lacks a field of the CRD that it would replace."""
+async def require_complete_classes(get: Callable[..., Awaitable[Any]], items: Sequence[ManifestItem]) -> None:
+    """Raises ApiError (400) if the CRD of a class lacks a field of the CRD that it would replace. ``get`` is ``Client.get``."""
     for index, item in enumerate(items):
         if not item.is_crd_of_class:
             continue
         for earlier in items[:index]:
-            require_all_fields(item, earlier.tree)
+            if earlier.type == item.type:
+                require_all_fields(item.tree, earlier.tree)
         try:
-            stored = await client.get(item.tree, missing_ok=True)
+            stored = await get(item.tree, missing_ok=True)
         except ApiError as error:
             if error.code == 403:  # a client may be allowed to apply CRDs, but not to read them
                 continue
             raise
         if stored is not None:
-            require_all_fields(item, msgspec.json.decode(serializer.encode(stored)))
+            require_all_fields(item.tree, stored)
 
 
 async def validate_and_write_items(

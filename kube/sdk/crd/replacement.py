@@ -1,26 +1,24 @@
 """Keeps a class that declares only some fields of a kind from replacing the kind's CRD."""
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import bad_request
 
-if TYPE_CHECKING:
-    from kube.sdk.sources import ManifestItem
 
-
-def require_all_fields(item: "ManifestItem", earlier: Mapping[str, Any]) -> None:
-    """Raises ApiError (400) if the item is the CRD of a class, and lacks a field of the earlier CRD."""
-    if not item.is_crd_of_class or _get_name(earlier) != _get_name(item.tree):
+def require_all_fields(crd: Mapping[str, Any], earlier: Any) -> None:
+    """Raises ApiError (400) if the CRD of a class lacks a field of an earlier object with its name."""
+    earlier = msgspec.json.decode(serializer.encode(earlier))
+    if _get_name(earlier) != _get_name(crd):
         return
-    schemas = _get_schemas(item.tree)
-    for version, schema in _get_schemas(msgspec.json.decode(serializer.encode(earlier))).items():
+    schemas = _get_schemas(crd)
+    for version, schema in _get_schemas(earlier).items():
         if version in schemas and (lost := list(_list_lost_fields(schema, schemas[version], ""))):
             raise bad_request(
-                f"the class for {_get_name(item.tree)} lacks {', '.join(lost)}, which its CRD would hide and drop "
+                f"the class for {_get_name(crd)} lacks {', '.join(lost)}, which its CRD would hide and drop "
                 "in all objects. Use the class without applying it. To remove the fields, apply it with force=True"
             )
 
