@@ -8,6 +8,7 @@ from weakref import WeakKeyDictionary
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.classes import codec
+from kube.sdk.crd.replacement import require_all_fields
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
@@ -53,6 +54,24 @@ async def apply(
         [items[index] for index in order], decode, write, dry_run=dry_run
     )
     return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
+
+
+async def require_complete_classes(get: Callable[..., Awaitable[Any]], items: Sequence[ManifestItem]) -> None:
+    """Raises ApiError (400) if the CRD of a class lacks a field of the CRD that it would replace. ``get`` is ``Client.get``."""
+    for index, item in enumerate(items):
+        if not item.is_crd_of_class:
+            continue
+        for earlier in items[:index]:
+            if earlier.type == item.type:
+                require_all_fields(item.tree, earlier.tree)
+        try:
+            stored = await get(item.tree, missing_ok=True)
+        except ApiError as error:
+            if error.code == 403:  # a client may be allowed to apply CRDs, but not to read them
+                continue
+            raise
+        if stored is not None:
+            require_all_fields(item.tree, stored)
 
 
 async def validate_and_write_items(

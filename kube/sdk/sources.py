@@ -62,6 +62,7 @@ class ManifestItem(NamedTuple):
     """The chart that has rendered the object."""
     digest: str = ""
     """Stands for the object in a restart's comparison, if an unchanged chart has rendered it differently before."""
+    is_crd_of_class: bool = False
 
     @property
     def type(self) -> tuple[str, str]:
@@ -156,7 +157,7 @@ def _build_crds(classes: list[type], only: type | None = None) -> Iterator[Manif
 
     for versions in definition.group_versions(classes):
         if only is None or only in versions:
-            yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)))
+            yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)), is_crd_of_class=True)
 
 
 def _read_file(file: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:
