@@ -26,7 +26,7 @@ from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.dynamic import AdmissionDependencies, build_dynamic_admission_plugins
 from kube.apiserver.admission.plugins.chain import build_optional_admission_plugins, default_chain
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.plugins.simulated_tests import HelmTestSimulationWarningPlugin
+from kube.apiserver.admission.plugins.simulated_exits import SimulatedExitsPlugin
 from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRestHandler, ExtensionServerRestHandler
 from kube.apiserver.apiextensions.controller import CrdController
@@ -305,8 +305,8 @@ class ApiServerInstance:
             chance=self._rng.fork("dynamic admission"),
         )
         optional = build_optional_admission_plugins(self.options.enabled_plugins, self.table, self.authorizer)
-        if self.options.unscripted is not None:
-            optional += (HelmTestSimulationWarningPlugin(self.stores, self.options.unscripted),)
+        if self.options.simulated_exits is not None:
+            optional += (SimulatedExitsPlugin(self.stores, self.options.simulated_exits),)
         return default_chain(
             self.stores,
             self.authorizer,

@@ -17,7 +17,7 @@ from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL
 from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
-    from kube.apiserver.admission.plugins.simulated_tests import Unscripted
+    from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits
     from kube.apiserver.audit.options import AuditOptions
     from kube.apiserver.backend.verbs import VerbDispatcher
     from kube.apiserver.external_metrics import MetricFunction
@@ -64,10 +64,8 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
-    unscripted: "Unscripted | None" = None
-    """Given a pod, returns the images for which no simulation script or local program is set. A Helm test
-    with such an image runs nothing, so it gets a warning.
-    """
+    simulated_exits: "SimulatedExits | None" = None
+    """If set, a pod that would never end on a simulated node gets a warning."""
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_OBJECTS_WITH_TTL

@@ -32,7 +32,7 @@ from kube.bench.running.operator_process import (
 )
 from kube.bench.running.preparation import Preparation
 from kube.bench.running.request_counts import RequestCounter
-from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
+from kube.bench.servers import Programs, kube_up, list_success_flags, permit_user, programs, wait_for_nodes
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig, load
 from kube.sdk.client import Client
 from kube.sdk.lenient_apply import LenientApplyClient
@@ -85,7 +85,7 @@ def run_operator(report: Report, options: OperatorOptions) -> None:
             token = secrets.token_hex(16)
             cluster.tokens.write_text(f"{cluster.tokens.read_text()}{token},{USER},3,system:masters\n")
             requests = RequestCounter(folder, USER)
-            kube_up(cluster, f"--nodes={options.nodes}", *requests.flags)
+            kube_up(cluster, f"--nodes={options.nodes}", *list_success_flags(), *requests.flags)
             prepared = _prepare(cluster, plan, setup, options)
             record_server(report, cluster.user, f"kube up --nodes={options.nodes}")
             ca = load(cluster.folder / "written").connection().ca

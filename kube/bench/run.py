@@ -38,7 +38,7 @@ from kube.bench.running.monitor import build_step_timelines
 from kube.bench.running.neighbors import Neighbors
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
 from kube.bench.running.runner import Run
-from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
+from kube.bench.servers import Programs, kube_up, list_success_flags, permit_user, programs, wait_for_nodes
 from kube.client.kubeconfig.kubeconfig import load
 
 OWN_FLAGS = frozenset({"--port", "--host", "--kubeconfig", "--token-auth-file", "--detach", "--merge"})
@@ -289,7 +289,7 @@ def _start_cluster(flags: list[str], simulation: Tree, options: RunOptions) -> I
             (cluster.folder / "simulation.json").write_text(json.dumps(simulation))
             flags = [*flags, f"--simulation={cluster.folder / 'simulation.json'}"]
         try:
-            kube_up(cluster, *flags, profile=options.profile)
+            kube_up(cluster, *flags, *list_success_flags(), profile=options.profile)
             wait_for_nodes(cluster)
             permit_user(cluster)
             yield cluster

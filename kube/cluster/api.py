@@ -1,6 +1,6 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -10,6 +10,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates, list_ineffec
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
+from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.backend.verbs import VerbDispatcher
@@ -44,7 +45,8 @@ from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
 from kube.cluster.component_checks import build_component_checks
 from kube.cluster.config import RUNTIMES, ClusterConfig
-from kube.cri.programs.rules import ImageRule, has_rule
+from kube.cri.programs.rules import has_rule
+from kube.kubelet.simulated.pod_rules import iter_endless_containers
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
@@ -250,7 +252,7 @@ class ClusterApiServer:
             aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
-            unscripted=None if config.listen is None else self._images_without_simulation_rule,
+            simulated_exits=SimulatedExits(self._list_endless_images, config.autoscales),
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,
@@ -258,15 +260,13 @@ class ClusterApiServer:
             external_metrics=self.metric_functions,
         )
 
-    def _images_without_simulation_rule(self, pod: Pod) -> list[str]:
-        from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour  # noqa: PLC0415  # lazy import: only Helm tests need it
-
-        script, programs = self._config.script, cast("Sequence[ImageRule]", self._config.programs)
-        images = {
-            each.image
-            for each in find_containers_without_behaviour(pod, () if script is None else script.pods)
-        }
-        return sorted(each for each in images if not has_rule(programs, each))
+    def _list_endless_images(self, pod: Pod) -> list[str]:
+        config = self._config
+        if config.assume_success or config.require_programs:
+            return []
+        script = pod.metadata.annotations if config.script is None else config.script.script(pod)
+        images = {each.image for each in iter_endless_containers(pod, script)}
+        return sorted(each for each in images if not has_rule(config.image_rules, each))
 
     def startup_error(self) -> str:
         """Returns the last error that delayed the server's startup, or an empty string."""

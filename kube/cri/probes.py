@@ -53,7 +53,7 @@ async def run_network_probe(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool
                     await _close_streams(streams)
             if probe.tcp_socket is not None:
                 host = probe.tcp_socket.host or pod_ip
-                await _close_streams(await _connect(host, _parse_port(probe.tcp_socket.port), dial))
+                await _close_streams(await _connect(host, parse_port(probe.tcp_socket.port), dial))
             return True, ""
     except TimeoutError:
         if probe.grpc is not None:
@@ -67,7 +67,7 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     """Returns the HTTP status of the response, following only same-host redirects. Raises OSError or ValueError."""
     host, scheme = action.host or pod_ip, (action.scheme or "HTTP").lower()
     path = action.path if action.path.startswith("/") else f"/{action.path}"
-    url = f"{scheme}://{join_host_port(host, _parse_port(action.port))}{path}"
+    url = f"{scheme}://{join_host_port(host, parse_port(action.port))}{path}"
     for _ in range(MAX_REDIRECTS):
         try:
             status, location = await _send_single_http_get(url, action.http_headers, dial, purpose)
@@ -131,7 +131,7 @@ async def _close_streams(streams: Streams) -> None:
         await streams[1].wait_closed()
 
 
-def _parse_port(port: int | str) -> int:
+def parse_port(port: int | str) -> int:
     """Returns the port as a number. The caller has already resolved named ports, so any remaining name is
     unknown and raises ValueError.
     """

@@ -248,6 +248,7 @@ class ScenarioRun:
             simulation=ClusterScript(
                 pods=scenario.pods, images=scenario.images, autoscaler=scenario.autoscaler, seed=self.seed
             ),
+            assume_success=True,
             seed=self.seed,
             clock=LoopClock((origin and origin.time) or EPOCH) if is_virtual else None,
             listen=None if self._connect is None else ("127.0.0.1", 0),

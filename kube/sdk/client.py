@@ -808,7 +808,8 @@ class Client(TypedClient):
         With ``label_selector`` instead of a name, waits until at least one object matches and all matches
         satisfy the predicate, and returns them all. The wait survives server restarts. After ``timeout``,
         raises a TimeoutError that describes the last observed state and why the object's pods are not
-        running. It raises that error at once if a Job or a pod has finished in another state than the awaited one.
+        running. It raises that error at once if a Job or a pod has finished in another state than the awaited one,
+        or if its end is awaited and nothing says how its simulated container exits.
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
@@ -851,13 +852,8 @@ class Client(TypedClient):
         self, wait: ObjectWaiter, goal: "waits.WaitCondition", seconds: float | None
     ) -> None:
         __tracebackhide__ = True
-        if await wait.wait_until(goal.is_met, seconds, lambda: goal.find_final_state(wait)):
-            return
-        if state := goal.find_final_state(wait):
-            hint = f"The wait has ended early, because the {wait.resource.kind} is {state}, which is final.\n"
-        else:
-            hint = goal.timeout_hint()
-        raise await self._build_timeout_error(wait, hint)
+        if not await goal.wait(self, wait, seconds):
+            raise await self._build_timeout_error(wait, goal.explain(wait))
 
     async def wait_for_deletion(
         self,

@@ -1,5 +1,6 @@
 """The conditions that ``Client.wait_for`` supports, and the hint shown when a wait times out."""
 
+import re
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -8,10 +9,13 @@ from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.printers.registry import printer_for
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from kube.base.concurrency.tasks import TaskOwner
 from kube.base.spelling import find_nearest_name
 from kube.client.classes import codec
 from kube.client.errors import ClassMismatchError
+from kube.client.typed import TypedClient
 from kube.client.wait import ObjectWaiter
+from kube.sdk.pods.endless_pods import wait_for_endless_object
 
 _FINAL_STATES: Final[dict[type, tuple[str, str]]] = {
     Job: ("Complete", "Failed"),
@@ -27,6 +31,11 @@ _LIFECYCLE_STATES: Final = (
     "ready",
     "containersready",
 )
+_END_PATTERN: Final = re.compile(
+    r"(?:condition=|.*status\.phase\W*=\W*)?(completed?|succeeded|successcriteriamet|failed)(?:=true)?\W*"
+    r"|.*status\.(succeeded|completiontime)\W*(?:=\W*[1-9].*)?"
+)
+"""Matches the lowercase conditions that only the end of a pod or a Job can meet."""
 _GROUPS_OF_KINDS_WITH_STATUS_COLUMN: Final[dict[type, str]] = {
     Job: "batch",
     Node: "",
@@ -48,6 +57,8 @@ class WaitCondition:
         self._cls = cls
         self._is_function = callable(wanted)
         self._is_default = wanted is None
+        self._text = wanted.lower() if isinstance(wanted, str) else ""
+        self._endless: Any = None
         self._mismatch = ""
         self._name = ""
         self._seen: set[str] = set()
@@ -76,7 +87,33 @@ class WaitCondition:
         # A named condition is looked up in the stored object, because the class may lack the conditions.
         return self._predicate(converted if self._is_function else obj)
 
-    def find_final_state(self, wait: ObjectWaiter) -> str:
+    async def wait(self, client: TypedClient, wait: ObjectWaiter, seconds: float | None) -> bool:
+        """Returns False after the timeout, or as soon as the condition can't be met. ``explain`` then says why."""
+        __tracebackhide__ = True
+        kind = wait.resource.kind if wait.resource.group in ("", "batch") else ""
+        end = _END_PATTERN.fullmatch(self._text)
+
+        async def give_up_if_endless() -> None:
+            awaits_failure = end is not None and end[1] == "failed"
+            self._endless = await wait_for_endless_object(client, wait, awaits_failure=awaits_failure)
+            wait.give_up()
+
+        async with TaskOwner("wait") as tasks:
+            if (end and kind in ("Job", "Pod")) or (self._is_default and kind == "Job"):
+                tasks.start(give_up_if_endless(), name="endless pods")
+            return await wait.wait_until(self.is_met, seconds, lambda: self._find_final_state(wait))
+
+    def explain(self, wait: ObjectWaiter) -> str:
+        """Returns a line for the error of a failed wait, and makes the object at fault the wait's ``last``."""
+        kind = wait.resource.kind
+        if state := self._find_final_state(wait):
+            return f"The wait has ended early, because the {kind} is {state}, which is final.\n"
+        if self._endless is not None:
+            wait.last = self._endless
+            return f"The wait has ended early, because a simulated container of the {kind} never exits.\n"
+        return self.timeout_hint()
+
+    def _find_final_state(self, wait: ObjectWaiter) -> str:
         """Returns the state of a Job or a pod that has finished without meeting the condition, and makes that
         object the wait's ``last``. Returns "" if the wait can still succeed.
         """

@@ -89,7 +89,7 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
-    defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
+    defaults = {"leader_election": False, "namespace_deletion_delay": 0.0, "assume_success": True}
     # Listen even in the setup cluster. HTTPS needs 50 more objects, which later runs can then restore from
     # the setup's snapshot.
     if settings.uses_external_commands or settings.has_real_nodes:

@@ -39,6 +39,7 @@ are in memory at the same time.
 class InheritedClusterSettings(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The ``Cluster`` arguments that a copy inherits from a snapshot. None means the default."""
 
+    assume_success: bool | None = None
     cluster_cidr: str | None = None
     controllers: Sequence[str] | None = None
     disable_admission_plugins: Sequence[str] | None = None

@@ -81,6 +81,8 @@ class Snapshot:
         inherited = {
             name: value for name, value in asdict(self.contents.settings).items() if value is not None
         }
+        if not self.contents.time:  # only a dump has no time, and its copy claims nothing about commands
+            inherited["assume_success"] = True
         return {"nodes": 0, **inherited, **self._unsaved}
 
     def __bytes__(self) -> bytes:

@@ -77,7 +77,10 @@ def _simulation_annotations(pod: Pod) -> Iterator[tuple[str, str, str]]:
                 (*container.command, *container.args),
                 tuple(iter_statically_known_env_vars(pod, container)),
             )
-            if default_behaviour(type_, pod.spec.restart_policy, command, variables).run_time < FOREVER:
+            default = default_behaviour(
+                type_, pod.spec.restart_policy, command, variables, assume_success=True
+            )
+            if default.run_time < FOREVER:
                 yield "run-time", name, "forever"
             if not status.ready and type_ in ("regular", "sidecar"):
                 yield "readiness", name, "false"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from kube.api.helpers.pods import DISRUPTION_TARGET, FAILED, is_pod_terminal
+from kube.api.helpers.simulated_exits import NEVER_EXITS, REMEDIES
 from kube.api.printers.duration import human_duration
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
@@ -33,6 +34,13 @@ def explain_pod_failure(evidence: PodEvidence) -> Iterator[Finding]:
             yield Finding(
                 end.reason or "Error", f"The container {status.name} failed: {text}.", advice, lines
             )
+
+
+def explain_endless_pod(evidence: PodEvidence) -> Iterator[Finding]:
+    pod = evidence.pod
+    condition = find_condition(pod.status.conditions, NEVER_EXITS)
+    if condition is not None and not is_pod_terminal(pod) and pod.metadata.deletion_timestamp is None:
+        yield Finding(condition.reason, condition.message, REMEDIES)
 
 
 def explain_terminating_pod(evidence: PodEvidence) -> Iterator[Finding]:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from kube.why.containers import explain_not_ready, explain_process_warnings, explain_restarts
-from kube.why.ending import explain_pod_failure, explain_terminating_pod
+from kube.why.ending import explain_endless_pod, explain_pod_failure, explain_terminating_pod
 from kube.why.evidence import Finding, PodEvidence
 from kube.why.unscheduled import explain_unscheduled
 
@@ -14,6 +14,7 @@ _EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[Finding]], ...]] = (
     explain_unscheduled,
     explain_not_ready,
     explain_restarts,
+    explain_endless_pod,
     explain_process_warnings,
 )
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.apiextensions.custom_object import CustomObject
+from kube.api.helpers.simulated_exits import REMEDIES
 from kube.api.readiness import HEALTH_CONDITIONS, needs_attention
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Event, Pod, Secret
@@ -179,7 +180,11 @@ class _UnreadyReportBuilder:
             )
             block[0] += f", pods: {', '.join(states) or 'none'}"
             block += _format_findings(workload.findings)
-        if pod is not None and pod.commands_not_run:
+        if (
+            pod is not None
+            and pod.commands_not_run
+            and not any(each.advice == REMEDIES for each in pod.findings)
+        ):
             block.append(
                 f"  The pod {pod.name} is simulated, and the command of {', '.join(pod.commands_not_run)} was not "
                 "run. Use only sleep, echo and exit, without redirections or pipes, or give its image a program, "

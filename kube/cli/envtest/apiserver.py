@@ -108,6 +108,7 @@ def _add_kube_apiserver_flags(function: Any) -> Any:
 
 @click.command(cls=_PflagCommand)
 @click.option("--nodes", default=0, hidden=True)
+@click.option("--assume-success", default=False, type=bool, hidden=True)
 @click.option("--controllers", default="", hidden=True)
 @click.option("--other-issuer", "other_issuers", multiple=True, hidden=True)
 @kubernetes_version_option

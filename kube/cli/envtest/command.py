@@ -11,6 +11,7 @@ import click
 from kube.base.version import KUBERNETES_VERSIONS, get_go_architecture, minor_version
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import parse_controller_names
+from kube.cli.flags.programs import assume_success_option
 from kube.cli.stand_ins import PYTHON, is_existing_non_wrapper_file, write_wrapper_scripts
 
 _LAYOUTS: Final = {
@@ -37,6 +38,7 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
     help="Add simulated nodes, the scheduler, and the controllers nodeipam and nodelifecycle.  [default: "
     "none]",
 )
+@assume_success_option
 @click.option(
     "--kubernetes-version",
     "version",
@@ -58,13 +60,23 @@ _NO_KUBECTL: Final = ("sh", "-c", "echo 'install kubectl, and run kube envtest a
     help="Write the binaries to the subfolder of --dir where the named tool looks. plain uses --dir itself.",
 )
 def envtest(
-    controllers: tuple[str, ...], nodes: int, version: str | None, root: Path | None, layout: str
+    *,
+    controllers: tuple[str, ...],
+    nodes: int,
+    assume_success: bool,
+    version: str | None,
+    root: Path | None,
+    layout: str,
 ) -> None:
     """Print a directory with etcd and kube-apiserver binaries for operator tests.
 
     Use it as: export KUBEBUILDER_ASSETS=$(kube envtest)
     """
     chosen = [f"--nodes={nodes}", f"--controllers={','.join(controllers)}"]
+    if assume_success:
+        if not nodes:
+            raise click.UsageError("--assume-success needs --nodes, because no pod runs without them")
+        chosen.append("--assume-success=true")
     release = _version_with_patch_number(version or KUBERNETES_VERSIONS[-1])
     if version:
         chosen.append(f"--kubernetes-version={minor_version(version)}")

@@ -43,6 +43,7 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
     serving = _load_key_pair_from_flags(flags, "tls-cert-file", "tls-private-key-file")
     return settings | {
         "nodes": nodes,
+        "assume_success": flags["assume_success"],
         "scheduler": nodes > 0,
         "controllers": (*split_comma_list(flags["controllers"]), *(_NODE_CONTROLLERS if nodes else ())),
         "leader_election": False,

@@ -18,6 +18,11 @@ host_image_option: Final = click.option(
     help="A shorthand for --program 'IMAGE=host-image COMMAND'. If the cluster has real nodes, only they use "
     "it.",
 )
+assume_success_option: Final = click.option(
+    "--assume-success",
+    is_flag=True,
+    help="Let simulated containers of Jobs exit with 0 although their commands were not run.",
+)
 require_programs_option: Final = click.option(
     "--require-programs",
     is_flag=True,

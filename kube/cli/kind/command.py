@@ -8,6 +8,7 @@ import click
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.programs import (
     add_image_rule_options,
+    assume_success_option,
     host_image_option,
     load_image_rules,
     require_programs_option,
@@ -41,6 +42,7 @@ from kube.cli.stand_ins import PYTHON, write_wrapper_scripts
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A YAML file that says what simulated pods do, as for kube up. It needs --runtime simulated.",
 )
+@assume_success_option
 @click.option(
     "--skip-docker-build",
     is_flag=True,
@@ -57,6 +59,7 @@ def kind(
     require_programs: bool,
     host_images: tuple[str, ...],
     simulation_file: Path | None,
+    assume_success: bool,
     skip_docker_build: bool,
 ) -> None:
     """Print a directory with a replacement for kind. The replacement creates kube-actors clusters.
@@ -72,6 +75,8 @@ def kind(
         )
     if require_programs and not (images and runtime == "simulated"):
         raise click.UsageError("--require-programs needs --runtime simulated, and --programs or --host-image")
+    if assume_success and runtime != "simulated":
+        raise click.UsageError("--assume-success needs --runtime simulated")
     if simulation_file is not None:
         _check_simulation(simulation_file, runtime)
     gates = _parse_feature_gates(feature_gates, kubernetes_version) if feature_gates else {}
@@ -83,6 +88,7 @@ def kind(
             "programs_file": None if programs_file is None else str(programs_file.absolute()),
             "require_programs": require_programs,
             "simulation_file": None if simulation_file is None else str(simulation_file.absolute()),
+            "assume_success": assume_success,
             "kubernetes_version": kubernetes_version,
             "feature_gates": gates,
         }

@@ -44,9 +44,7 @@ PROGRAM_ID_PREFIX: Final = "program-"
 """Marks the ID of a container that runs a host program, which nothing else in the API shows."""
 COROUTINE_ID_PREFIX: Final = f"{PROGRAM_ID_PREFIX}coroutine-"
 DEFAULT_RUN_TIME: Final = 1.0
-"""How many seconds a simulated container runs by default if its restartPolicy is not Always. It has to exit
-so that Jobs can complete.
-"""
+"""How many seconds a container that is meant to end runs, if only its exit code is given or assumed."""
 STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
@@ -79,6 +77,9 @@ SEED: Final = "seed"
 POD_LEVEL_KEYS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
 _KNOWN_ANNOTATION_KEYS: Final = (*KEYS, *POD_LEVEL_KEYS)
 _NEEDED_KEYS: Final = {"exit-code": "run-time", "log-interval": "logs", "log-repeat": "logs"}
+
+_IDLE_IMAGE_NAMES: Final = frozenset({"pause", "agnhost"})
+"""Images that are commonly used as containers that idle forever."""
 
 ALWAYS_TRUE: Final = constant_timeline(True)
 
@@ -132,6 +133,8 @@ class PullBehaviour(msgspec.Struct, frozen=True):
 
 
 ALWAYS: Final = ContainerRunBehaviour()
+UNKNOWN_END: Final = ContainerRunBehaviour()
+"""The default of a container that is meant to end, but whose command is not understood. Compare it by identity."""
 _EXITS_AFTER_DEFAULT_RUN_TIME: Final = ContainerRunBehaviour(run_time=DEFAULT_RUN_TIME)
 _EXITS_IMMEDIATELY: Final = ContainerRunBehaviour(run_time=0.0)
 _IMAGE_ALREADY_PRESENT: Final = PullBehaviour()
@@ -142,8 +145,13 @@ def has_simulation_annotations(annotations: Mapping[str, str]) -> bool:
     return any(key.startswith((PREFIX, KWOK_USAGE_PREFIX)) for key in annotations)
 
 
-def has_container_sim_annotations(annotations: Mapping[str, str], container: str) -> bool:
-    return any(_find_annotation(annotations, key, container) is not None for key in KEYS)
+def has_exit_annotation(annotations: Mapping[str, str], container: str) -> bool:
+    """Returns whether an annotation says when or how the container exits, or that it runs forever."""
+    return any(_find_annotation(annotations, key, container) is not None for key in ("run-time", "exit-code"))
+
+
+def is_idle_image(image: str, command: tuple[str, ...]) -> bool:
+    return command in ((), ("pause",)) and image.rpartition("/")[2].partition(":")[0] in _IDLE_IMAGE_NAMES
 
 
 def build_strict_mode_failure(image: str) -> ContainerRunBehaviour:
@@ -152,7 +160,7 @@ def build_strict_mode_failure(image: str) -> ContainerRunBehaviour:
     """
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
-        f"Give the pod a script, or accept the image with the rule pods: [{{image: '{image}'}}]."
+        f"Give the pod a run-time or an exit-code, or accept the image with the rule pods: [{{image: '{image}'}}]."
     )
     return ContainerRunBehaviour(run_time=0.0, exit_code=1, logs=why, termination_message=why)
 
@@ -163,13 +171,15 @@ def default_behaviour(
     command: tuple[str, ...] = (),
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
+    *,
+    assume_success: bool = False,
 ) -> ContainerRunBehaviour:
     """Returns the default behaviour of a simulated container, before annotations are applied. ``files`` are
     the paths that exist in its volumes.
 
     Simple shell commands such as ``sleep`` and ``exit`` are interpreted (see ``plain_commands``). With any
-    other command, init containers exit immediately, and sidecars and ephemeral containers run forever.
-    Regular containers run forever only if the restart policy is Always.
+    other command, init containers exit immediately, and all others run forever. With ``assume_success``,
+    regular containers exit with 0 unless the restart policy is Always.
     """
     if command and (found := simulate_command(command, variables, files)) is not None:
         return ContainerRunBehaviour(
@@ -184,12 +194,7 @@ def default_behaviour(
         return _EXITS_IMMEDIATELY
     if container_type in ("sidecar", "ephemeral") or restart_policy == "Always":
         return ALWAYS
-    return _EXITS_AFTER_DEFAULT_RUN_TIME
-
-
-def is_assumed_success(default: ContainerRunBehaviour) -> bool:
-    """Returns whether a result of ``default_behaviour`` exits with 0 because it ignores the command."""
-    return default is _EXITS_IMMEDIATELY or default is _EXITS_AFTER_DEFAULT_RUN_TIME
+    return _EXITS_AFTER_DEFAULT_RUN_TIME if assume_success else UNKNOWN_END
 
 
 def describe_ineffective_annotations(
@@ -228,6 +233,8 @@ def resolve_behaviour(
         found = _find_annotation(annotations, key, container)
         if found is not None:
             changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, rng)
+    if default is UNKNOWN_END and "exit_code" in changes:
+        changes.setdefault("run_time", DEFAULT_RUN_TIME)
     return msgspec.structs.replace(default, **changes)
 
 
@@ -253,6 +260,8 @@ def update_behaviour_from_annotations(
             changes[field] = getattr(default, field)
         elif found is not None and found != _find_annotation(before, key, container):
             changes[field] = kind.pick(_parse_annotation(*found, kind), attempt, chance)
+    if default is UNKNOWN_END and _find_annotation(annotations, "run-time", container) is None:
+        changes["run_time"] = DEFAULT_RUN_TIME if has_exit_annotation(annotations, container) else FOREVER
     return msgspec.structs.replace(behaviour, **changes) if changes else behaviour
 
 

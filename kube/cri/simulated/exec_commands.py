@@ -1,11 +1,11 @@
-"""The exec probes and hooks of containers with programs. Those of host images run. Others are only interpreted,
-because running them would let pods run any command on the host.
+"""The exec probes and hooks of containers on simulated nodes. Those of host images run. Others are only
+interpreted, because running them would let pods run any command on the host.
 """
 
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from kube.base.clock import Clock
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError, RuntimeServiceError
@@ -13,12 +13,66 @@ from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.log import Stream
 from kube.cri.programs.running import WriteOutput
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, CommandEffects, simulate_command
+from kube.cri.simulated.pod import SimulatedContainer
+from kube.cri.simulated.transcript import ScriptedCommandStep, find_command_steps
 
 _MAX_OUTPUT_BYTES: Final = 10 * 1024
 _NOT_FOUND_EXIT_CODE: Final = 127
 _FILE_TEST_PATTERN: Final = re.compile(
     r"(?:[\w/]*sh -c )?(?:/[\w/]+/)?(?:cat|ls|stat|(?:test|\[) -[efr]) ((?:/\.?[\w-][\w.-]*)+)(?: \])?"
 )
+_FILE_CONDITION_PATTERN: Final = re.compile(r"\[\s+-[efr]\s")
+
+
+class CommandOutcome(NamedTuple):
+    seconds: float
+    response: ExecSyncResponse
+
+    async def play(
+        self, timeout_seconds: float, sleep: Callable[[float], Awaitable[None]]
+    ) -> ExecSyncResponse:
+        """Takes as long as the command would. Raises ExecTimeoutError."""
+        if 0 < timeout_seconds < self.seconds:
+            await sleep(timeout_seconds)
+            raise ExecTimeoutError("the command timed out")
+        if self.seconds:
+            await sleep(self.seconds)
+        return self.response
+
+
+def predict_command(container: SimulatedContainer, command: tuple[str, ...]) -> CommandOutcome | None:
+    """Returns what the pod's ``exec`` script says about a command. In a container without a program, plain
+    commands are known too. Returns None for any other command.
+    """
+    if (steps := find_command_steps(container.behaviour.exec, command)) is not None:
+        return _sum_up_steps(steps)
+    config = container.simulated_config
+    # The image, or the command that was not run, may have created the file.
+    if config is None or not command or _FILE_CONDITION_PATTERN.search(" ".join(command)):
+        return None
+    effects = simulate_command(command, config.envs)
+    return None if effects is None or effects is PROBABLY_ENDLESS else _sum_up_effects(effects)
+
+
+def _sum_up_steps(steps: Iterable[ScriptedCommandStep]) -> CommandOutcome:
+    seconds, code = 0.0, 0
+    output = {"stdout": "", "stderr": ""}
+    for action, value in steps:
+        if action == "exit":
+            code = int(value)
+            break
+        if action == "sleep":
+            seconds += float(value)
+        elif action in output:
+            output[action] += str(value)
+    return CommandOutcome(
+        seconds, ExecSyncResponse(output["stdout"].encode(), output["stderr"].encode(), code)
+    )
+
+
+def _sum_up_effects(effects: CommandEffects) -> CommandOutcome:
+    output = "".join(f"{line}\n" for _, line in effects.output)
+    return CommandOutcome(effects.run_time, ExecSyncResponse(output.encode(), exit_code=effects.exit_code))
 
 
 def parse_command(command: tuple[str, ...], mount_paths: Iterable[str]) -> CommandEffects | str | None:
@@ -40,12 +94,7 @@ async def interpret_command(
     """A command that can't be interpreted succeeds, as the pod's Event says. Raises ExecTimeoutError."""
     parsed = parse_command(command, (mount.container_path for mount in container.mounts))
     if isinstance(parsed, CommandEffects):
-        if 0 < timeout_seconds < parsed.run_time:
-            await clock.sleep(timeout_seconds)
-            raise ExecTimeoutError("the command timed out")
-        await clock.sleep(parsed.run_time)
-        output = "".join(f"{line}\n" for _, line in parsed.output)
-        return ExecSyncResponse(stdout=output.encode(), exit_code=parsed.exit_code)
+        return await _sum_up_effects(parsed).play(timeout_seconds, clock.sleep)
     if parsed is not None and not _has_file(container, parsed):
         return ExecSyncResponse(stderr=f"{parsed}: No such file or directory".encode(), exit_code=1)
     return ExecSyncResponse()

@@ -1,14 +1,21 @@
-"""The probes of simulated containers, whose results come from the pod's annotations."""
+"""The probes of simulated containers, whose results come from the pod's annotations and the probe's command."""
 
 from collections.abc import Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock, SteadyWallClock
-from kube.cri.interface import ContainerState, NotFoundError
-from kube.cri.simulated.behaviour import has_readiness_annotation
+from kube.base.on_demand import LazyModule
+from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
+from kube.cri.simulated.behaviour import ALWAYS_TRUE, has_readiness_annotation
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
+
+if TYPE_CHECKING:
+    from kube.cri.simulated import exec_commands
+else:
+    exec_commands = LazyModule("kube.cri.simulated.exec_commands")
 
 
 class SimulatedProbes:
@@ -35,12 +42,15 @@ class SimulatedProbes:
         age, behaviour = self._clock.now() - container.steady_start, container.behaviour
         match kind:
             case "Liveness":
-                good = age < behaviour.live_until and behaviour.liveness.value_at(age)
+                may_pass, results = age < behaviour.live_until, behaviour.liveness
             case "Startup":
-                good = age >= behaviour.started_after and behaviour.startup.value_at(age)
+                may_pass, results = age >= behaviour.started_after, behaviour.startup
             case _:
-                good = age >= behaviour.ready_after and behaviour.readiness.value_at(age)
-        return (True, "") if good else (False, "the annotations of the simulated pod make the probe fail")
+                may_pass, results = age >= behaviour.ready_after, behaviour.readiness
+        if not may_pass or not results.value_at(age):
+            return False, "the annotations of the simulated pod make the probe fail"
+        is_scripted = results is not ALWAYS_TRUE
+        return (True, "") if is_scripted else _interpret_probe(container, probe)
 
     async def _probe_host_program(
         self, container: SimulatedContainer, pod_ip: str, probe: Probe
@@ -52,3 +62,22 @@ class SimulatedProbes:
         return await run_network_probe(
             probe, pod_ip, partial(self._runtime.dial_pod, container.pod.sandbox.uid)
         )
+
+
+def _interpret_probe(container: SimulatedContainer, probe: Probe) -> tuple[bool, str]:
+    """A probe passes unless the manifest shows that it can't. Raises RuntimeServiceError for a port name that
+    the container lacks: a kubelet discards such a probe's result, so it neither passes nor restarts anything.
+    """
+    action = probe.http_get or probe.tcp_socket
+    if action is not None and isinstance(action.port, str) and not action.port.isdecimal():
+        raise RuntimeServiceError(f'couldn\'t find port: "{action.port}"')
+    if probe.exec is None:
+        return True, ""
+    command = tuple(probe.exec.command)
+    outcome = exec_commands.predict_command(container, command)
+    if outcome is None:
+        return True, ""
+    if outcome.seconds > (limit := probe.timeout_seconds or 1):
+        return False, f'command timed out: "{" ".join(command)}" timed out after {limit}s'
+    response = outcome.response
+    return response.exit_code == 0, (response.stdout + response.stderr).decode(errors="replace")

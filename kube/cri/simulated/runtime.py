@@ -7,10 +7,11 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kube.api.helpers.simulated_exits import is_install_hook
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
@@ -38,12 +39,15 @@ from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
     PROGRAM_ID_PREFIX,
+    UNKNOWN_END,
     UNSCRIPTED,
     BehaviourError,
     ContainerRunBehaviour,
     build_strict_mode_failure,
     default_behaviour,
+    has_exit_annotation,
     has_simulation_annotations,
+    is_idle_image,
     resolve_behaviour,
     update_behaviour_from_annotations,
     validate_annotation_keys,
@@ -62,9 +66,6 @@ else:
     exec_commands = LazyModule("kube.cri.simulated.exec_commands")
     stats = LazyModule("kube.cri.simulated.stats")
 
-_IDLE_IMAGE_NAMES: Final = frozenset({"pause", "agnhost"})
-"""Images that are commonly used as containers that idle forever."""
-
 
 class SimulatedRuntime:
     """Implements RuntimeService for one node. A pod's first sandbox has the pod's uid as its id."""
@@ -75,10 +76,17 @@ class SimulatedRuntime:
     supports_recursive_read_only = True
 
     def __init__(
-        self, clock: Clock, after: After, rng: SeededRandom, programs: "HostProgramRunner | None" = None
+        self,
+        clock: Clock,
+        after: After,
+        rng: SeededRandom,
+        programs: "HostProgramRunner | None" = None,
+        *,
+        assume_success: bool = False,
     ) -> None:
         """With ``programs``, selected images run as real programs on the host instead of being simulated."""
         self._programs = programs
+        self._assume_success = assume_success
         self._clock = clock
         self._rng = rng
         self._processes = SimulatedProcesses(clock, after)
@@ -146,7 +154,7 @@ class SimulatedRuntime:
         for index, ip in enumerate(sandbox.ips):
             self._get_ip_pool(index).reserve(ip)
         for each, status in containers:
-            behaviour = default = self._get_default_behaviour(each)
+            behaviour = default = self._get_default_behaviour(pod, each)
             # an invalid annotation is reported when the container next starts
             with suppress(RuntimeServiceError):
                 behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
@@ -246,7 +254,7 @@ class SimulatedRuntime:
         pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
             raise NotFoundError(f"no sandbox {sandbox_id} is ready")
-        default = self._get_default_behaviour(config)
+        default = self._get_default_behaviour(pod, config)
         behaviour = self._resolve_behaviour(pod, config, default)
         rule = None if self._programs is None else self._programs.find_image_rule(config.image)
         prefix = "" if rule is None else f"{PROGRAM_ID_PREFIX}{rule.kind}-"
@@ -270,13 +278,10 @@ class SimulatedRuntime:
         pod.view = None
         return status.id
 
-    def _get_default_behaviour(self, config: ContainerConfig) -> ContainerRunBehaviour:
+    def _get_default_behaviour(self, pod: SimulatedPod, config: ContainerConfig) -> ContainerRunBehaviour:
         words = config.annotations
         command = (*config.command, *config.args)
-        if (
-            command in ((), ("pause",))
-            and config.image.rpartition("/")[2].partition(":")[0] in _IDLE_IMAGE_NAMES
-        ):
+        if is_idle_image(config.image, command):
             return ALWAYS
         default = default_behaviour(
             words.get(CONTAINER_TYPE, ""),
@@ -284,6 +289,8 @@ class SimulatedRuntime:
             command,
             config.envs,
             self._files.list_visible_paths(config.mounts) if config.mounts else frozenset(),
+            assume_success=self._assume_success
+            or (bool(pod.annotations) and is_install_hook(pod.annotations)),
         )
         if default.touched and config.mounts:
             self._files.add(default.touched, config.mounts)
@@ -431,6 +438,18 @@ class SimulatedRuntime:
         pod = self._pods.get(pod_uid)
         return () if pod is None else pod.containers
 
+    def list_endless_containers(self, pod_uid: str) -> list[str]:
+        """Returns the names of the containers that keep running only because nothing says how they exit."""
+        return sorted(
+            each.status.name
+            for each in self.list_containers(pod_uid)
+            if each.default is UNKNOWN_END
+            and each.simulated_config is not None
+            and each.status.state is ContainerState.RUNNING
+            and each.timer is None  # its memory usage may end it
+            and not has_exit_annotation(each.pod.annotations, each.status.name)
+        )
+
     def is_running(self, pod_uid: str) -> bool:
         pod = self._pods.get(pod_uid)
         return pod is not None and any(
@@ -438,11 +457,13 @@ class SimulatedRuntime:
         )
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
-        """Runs the command in a host image, and interprets it for other programs. Without a program, it succeeds."""
+        """Runs the command in a host image, and otherwise interprets it. Raises ExecTimeoutError."""
         container = self.get_container(container_id)
         config = container.config
         if container.program is not None and container.program.execute is not None:
             return await exec_commands.run_command(partial(container.program.execute, cmd, None), timeout)
+        if (outcome := exec_commands.predict_command(container, tuple(cmd))) is not None:
+            return await outcome.play(timeout, partial(self.sleep_until_exit, container))
         if config is None:
             return ExecSyncResponse()
         return await exec_commands.interpret_command(tuple(cmd), config, timeout, self._clock)

@@ -1,4 +1,4 @@
-"""Runs the hooks of real containers and of programs: postStart and preStop.
+"""Runs the hooks of containers: postStart and preStop.
 
 Follows pkg/kubelet/lifecycle/handlers.go.
 """
@@ -7,15 +7,16 @@ from collections.abc import Awaitable, Callable
 
 from kube.api.types.core_v1 import Container, LifecycleHandler, Pod
 from kube.cri.interface import RuntimeService, RuntimeServiceError
-from kube.cri.probes import Dial, http_get
+from kube.cri.probes import Dial, http_get, parse_port
 from kube.kubelet import events
 from kube.kubelet.containers.prober import resolve_named_port
 
 
 class HandlerRunner:
     def __init__(
-        self, runtime: RuntimeService, dial: Dial, sleep: Callable[[float], Awaitable[None]]
+        self, runtime: RuntimeService, dial: Dial | None, sleep: Callable[[float], Awaitable[None]]
     ) -> None:
+        """``dial`` is None for simulated containers, whose HTTP hooks pass if their port exists."""
         self._runtime = runtime
         self._dial = dial
         self._sleep = sleep
@@ -32,7 +33,10 @@ class HandlerRunner:
         elif handler.http_get is not None:
             action = resolve_named_port(handler.http_get, container)
             try:
-                await http_get(action, pod_ip, self._dial, "lifecycle")
+                if self._dial is None:
+                    parse_port(action.port)
+                else:
+                    await http_get(action, pod_ip, self._dial, "lifecycle")
             except (OSError, ValueError, RuntimeServiceError) as error:
                 return f"HTTP lifecycle hook ({action.path}) {who} - error: {error}"
         elif handler.exec is not None:

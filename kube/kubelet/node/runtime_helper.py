@@ -4,13 +4,16 @@
 
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.types.core_v1 import Container, LifecycleHandler, Pod
+from kube.api.types.core_v1 import Container, LifecycleHandler, ObjectReference, Pod
 from kube.api.types.core_v1 import PodStatus as ApiPodStatus
 from kube.base.clock import Clock
+from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.on_demand import LazyModule
 from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
@@ -25,18 +28,24 @@ from kube.cri.interface import (
 )
 from kube.cri.linux import DEFAULT_POD, HOST_NETWORK, LinuxContainerConfig
 from kube.cri.simulated.images import SimulatedImages
+from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref
 from kube.kubelet.containers.linux_resources import build_linux_container_resources
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import BackgroundRunner, PodWorkerHost
 
+if TYPE_CHECKING:
+    from kube.kubelet.containers import hooks
+else:
+    hooks = LazyModule("kube.kubelet.containers.hooks")
+
 _NO_OP_TIMER: Final = nullcontext()
 
 
 class RuntimeHelper:
     """Performs the runtime-specific steps of a pod's lifecycle. This base class is for simulated containers,
-    which have no files or cgroups, and run no hook but a preStop ``sleep``. The subclasses are in
+    which have no files or cgroups, and whose hooks are interpreted. The subclasses are in
     ``kube.kubelet.runtimes``.
 
     The ``script`` argument is a function that returns the annotations that control a pod's simulated
@@ -50,7 +59,9 @@ class RuntimeHelper:
         images: ImageService,
         script: Callable[[Pod], Mapping[str, str]],
         clock: Clock,
+        record_warning: Callable[[ObjectReference, str, str], None],
     ) -> None:
+        self._record_warning = record_warning
         self._clock = clock
         self._runtime = runtime
         self._images = images
@@ -87,7 +98,15 @@ class RuntimeHelper:
         """Adds information that only the kubelet has to the runtime's pod status. ``hooked`` holds the IDs of
         containers whose postStart hook is running.
         """
-        return status
+        if not hooked:
+            return status
+        containers = tuple(
+            replace(each, state=ContainerState.CREATED)
+            if each.id in hooked and each.state is ContainerState.RUNNING
+            else each
+            for each in status.containers
+        )
+        return replace(status, containers=containers)
 
     def update_simulation_annotations(self, pod: Pod) -> bool:
         """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
@@ -159,16 +178,32 @@ class RuntimeHelper:
         """Returns the container's postStart hook if it needs to run. The hook returns an error message, or an
         empty string on success.
         """
-        return None
+        hook = None if container.lifecycle is None else container.lifecycle.post_start
+        return None if hook is None else partial(self._interpret_hook, hook, pod, container, container_id)
+
+    async def _interpret_hook(
+        self, hook: LifecycleHandler, pod: Pod, container: Container, container_id: str
+    ) -> str:
+        runner = hooks.HandlerRunner(self._runtime, None, self._clock.sleep)
+        return await runner.run(hook, pod, container, container_id, "")
 
     async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:
         """Runs the container's preStop hook and returns its duration in seconds."""
         hook = find_pre_stop_hook(pod, known)
-        if hook is None or hook.sleep is None:
+        if hook is None or grace <= 0:
             return 0.0
-        seconds = min(float(hook.sleep.seconds), grace)
-        await self._clock.sleep(seconds)
-        return seconds
+        container = next(each for each in all_containers(pod.spec) if each.name == known.name)
+        began = self._clock.monotonic()
+        # The grace period follows the cluster's clock, which a test can advance.
+        async with TaskOwner("preStop") as tasks:
+            run = tasks.start(self._interpret_hook(hook, pod, container, known.id), name=known.name)
+            expiry = tasks.start(self._clock.sleep(grace), name="grace period")
+            run.add_done_callback(lambda _: expiry.cancel())
+            await wait_for_task(expiry)
+        if not run.cancelled() and run.result():
+            reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
+            self._record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
+        return min(self._clock.monotonic() - began, grace)
 
     async def probe(
         self,

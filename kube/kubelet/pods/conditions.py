@@ -17,6 +17,7 @@ from kube.api.helpers.pods import (
     SUCCEEDED,
 )
 from kube.api.helpers.restarts import has_restart_all_containers_rule
+from kube.api.helpers.simulated_exits import NEVER_EXITS
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec
 from kube.apimachinery.time import Time
 from kube.base.cache import memoize
@@ -41,6 +42,7 @@ KUBELET_CONDITIONS: Final = (
     ALL_CONTAINERS_RESTARTING,
     RESIZE_PENDING,
     RESIZE_IN_PROGRESS,
+    NEVER_EXITS,
 )
 """The pod conditions that the kubelet owns. AllContainersRestarting is set only on pods with a
 RestartAllContainers rule.

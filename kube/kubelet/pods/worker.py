@@ -278,8 +278,6 @@ class PodWorker:
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             status = build_terminal_pod_status(self._generate_status(terminal=True))
-            if status.phase == "Succeeded" and self.pod_with_latest_status.status.phase != "Succeeded":
-                await notices.report_simulated_success(self._node, self.pod)
             await self._write_status(status)
         elif (
             self._written is not None
@@ -298,6 +296,8 @@ class PodWorker:
         )
         if terminal and self._disruption:
             return add_disruption_condition(status, self._disruption, self.pod.metadata.generation, now)
+        if not terminal and self.pod.spec.restart_policy != "Always":
+            return notices.add_never_exits_condition(self._node, self.pod, status, old)
         return status
 
     @property

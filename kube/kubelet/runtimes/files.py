@@ -35,7 +35,7 @@ VOLUME_CHECK_SECONDS: Final = 10.0
 
 class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
     def __init__(self, node: NodeState, volumes: V) -> None:
-        super().__init__(node.runtime, node.images, node.script, node.clock)
+        super().__init__(node.runtime, node.images, node.script, node.clock, node.record_warning)
         self._node = node
         self._volumes = volumes
         self._host: PodWorkerHost
@@ -87,7 +87,7 @@ class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
         hook = None if container.lifecycle is None else container.lifecycle.post_start
         hooks = self._find_hook_runner(pod, container_id)
         if hook is None or hooks is None:
-            return None
+            return super().post_start(pod, container, container_id, status)
         return partial(hooks.run, hook, pod, container, container_id, self._node.pod_ip(status))
 
     async def pre_stop(self, pod: Pod, status: PodStatus, known: ContainerStatus, grace: float) -> float:

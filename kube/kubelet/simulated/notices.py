@@ -1,46 +1,38 @@
-"""Records Events for the outcomes of simulated pods that could mislead a test."""
+"""Reports what could surprise the author of a simulated pod."""
 
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final
 
-from kube.api.types.core_v1 import Pod
-from kube.base.recent_output import SIMULATED_SUCCESS_LISTENERS, SIMULATED_SUCCESS_REMEDIES
-from kube.cri.simulated.behaviour import describe_ineffective_annotations, is_assumed_success
+from msgspec.structs import replace
+
+from kube.api.helpers.simulated_exits import NEVER_EXITS
+from kube.api.types.core_v1 import Pod, PodCondition, PodStatus
+from kube.apimachinery.meta.accessor import find_condition
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.cri.simulated.behaviour import describe_ineffective_annotations
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet import events
-from kube.kubelet.container import all_containers
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.simulated.pod_rules import find_containers_without_behaviour, iter_owner_names
 
-if TYPE_CHECKING:
-    from kube.kubelet.simulated.cluster_script import ClusterScript
-
-SIMULATED_SUCCESS: Final = "SimulatedSuccess"
 INEFFECTIVE_ANNOTATION: Final = "IneffectiveAnnotation"
 
 
-async def report_simulated_success(node: NodeState, pod: Pod) -> None:
-    """Call this before the phase Succeeded is written. Reports a pod that has no script, rule or program, and
-    whose command, or that of its image, was ignored.
-    """
+def add_never_exits_condition(node: NodeState, pod: Pod, status: PodStatus, old: PodStatus) -> PodStatus:
+    """Marks a pod that is meant to end but won't. Waits and ``kube why`` read the condition."""
     if not isinstance(node.runtime, SimulatedRuntime):
-        return
-    containers = node.runtime.list_containers(pod.metadata.uid)
-    ignored = sorted({each.status.name for each in containers if is_assumed_success(each.default)})
-    if not ignored or any(each.simulated_config is None for each in containers):
-        return
-    rules = () if node.simulation is None else cast("ClusterScript", node.simulation).pods
-    if len(find_containers_without_behaviour(pod, rules)) < len(all_containers(pod.spec)):
-        return
-    message = (
-        f"The pod has succeeded only in simulation: the command of {', '.join(ignored)} was not run. "
-        f"{SIMULATED_SUCCESS_REMEDIES}"
+        return status
+    names = node.runtime.list_endless_containers(pod.metadata.uid)
+    if not names:
+        return status
+    before = find_condition(old.conditions, NEVER_EXITS)
+    since = None if before is None else before.last_transition_time
+    condition = PodCondition(
+        type=NEVER_EXITS,
+        status="True",
+        last_transition_time=since or time_from_unix_seconds(node.clock.now()),
+        reason="CommandNotRun",
+        message=f"The pod never ends: it is simulated, and nothing says how the container {' or '.join(names)} exits.",
     )
-    node.record_event(events.pod_reference(pod), SIMULATED_SUCCESS, message)
-    # The pods of a Job or CronJob are named together, by their topmost owner.
-    *_, name = (f"Pod/{pod.metadata.name}", *iter_owner_names(pod))
-    for listener in SIMULATED_SUCCESS_LISTENERS:
-        listener(f"{name.lower()} -n {pod.metadata.namespace}".removesuffix(" -n default"))
-    await node.recorder.give_head_start(pod)
+    return replace(status, conditions=(*status.conditions, condition))
 
 
 def report_ineffective_annotations(node: NodeState, pod: Pod) -> None:

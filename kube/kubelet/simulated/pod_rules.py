@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Struct
 from msgspec.structs import force_setattr
 
+from kube.api.helpers.simulated_exits import is_install_hook
 from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
@@ -18,11 +19,16 @@ from kube.cri.simulated.behaviour import (
     POD_LEVEL_KEYS,
     PREFIX,
     SEED,
-    has_container_sim_annotations,
+    UNKNOWN_END,
+    UNSCRIPTED,
+    default_behaviour,
+    has_exit_annotation,
+    is_idle_image,
 )
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
+from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
 
 if TYPE_CHECKING:
     Labels = str | Mapping[str, str]
@@ -87,13 +93,16 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def _matches_image(self, container: Container) -> bool:
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
-    def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule covers this container of a matching pod. Even a rule without a behaviour
-        can cover a container.
+    def accepts_container(self, container: Container) -> bool:
+        """Returns whether the rule selects this container of a matching pod without scripting it, which accepts
+        its default behaviour in a strict simulation.
         """
-        if self.containers and not self.script.specified_fields_as_strings:
-            return container.name in self.containers
-        return container.name in self.containers or not self.image or self._matches_image(container)
+        if self.script.specified_fields_as_strings:
+            return False
+        if self.containers:
+            script = self.containers.get(container.name)
+            return script is not None and not script.specified_fields_as_strings
+        return not self.image or self._matches_image(container)
 
     def iter_container_annotations(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
         """Yields (annotation key, container name, value) for each setting of the rule. Settings for all
@@ -126,15 +135,35 @@ def iter_owner_names(pod: Pod) -> Iterator[str]:
             yield f"CronJob/{run[1]}"
 
 
-def find_containers_without_behaviour(pod: Pod, rules: Sequence[PodRule]) -> list[Container]:
-    """Returns the containers whose simulated behaviour is defined by neither an annotation nor a rule."""
+def find_containers_without_outcome(
+    pod: Pod, script: Mapping[str, str], rules: Sequence[PodRule]
+) -> list[Container]:
+    """Returns the containers that a strict simulation fails. ``script`` is from ``build_simulation_annotations``."""
     own = [rule for rule in rules if rule.matches_pod(pod)]
     return [
         each
         for each in all_containers(pod.spec)
-        if not has_container_sim_annotations(pod.metadata.annotations, each.name)
-        and not any(rule.applies_to_container(each) for rule in own)
+        if not has_exit_annotation(script, each.name)
+        and not any(rule.accepts_container(each) for rule in own)
     ]
+
+
+def iter_endless_containers(pod: Pod, script: Mapping[str, str]) -> Iterator[Container]:
+    """Yields the containers that are meant to end, but would keep running if they were simulated."""
+    if is_install_hook(script):
+        return
+    refused = script.get(UNSCRIPTED, "").split(",")
+    for each in pod.spec.containers:
+        command = (*each.command, *each.args)
+        if (
+            each.name in refused
+            or has_exit_annotation(script, each.name)
+            or is_idle_image(each.image, command)
+        ):
+            continue
+        variables = tuple(iter_statically_known_env_vars(pod, each))
+        if default_behaviour("regular", pod.spec.restart_policy, command, variables) is UNKNOWN_END:
+            yield each
 
 
 def build_simulation_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
