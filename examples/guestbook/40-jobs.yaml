@@ -10,7 +10,8 @@ spec:
   template:
     metadata:
       labels: {app: guestbook, task: seed}
-      annotations:  # what kubectl logs shows on a simulated node
+      annotations:  # how it ends, and what kubectl logs shows, on a simulated node
+        sim.kube-actors.dev/exit-code: "0"
         sim.kube-actors.dev/logs: |
           Added 1 message
     spec:

@@ -20,12 +20,12 @@ Helm = Callable[..., str]
 
 @pytest.fixture
 def helm(kubectl: Kubectl, namespace: str) -> Helm:
-    """Runs a command of Helm, which must succeed, in the test's namespace."""
+    """Runs a command of Helm, which must succeed unless it ``fails``, in the test's namespace."""
     program = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or ""
     if not program:
         missing("helm", "not installed, and KUBE_TEST_HELM names none")
 
-    def run(command: str, *arguments: str) -> str:
+    def run(command: str, *arguments: str, fails: bool = False) -> str:
         done: subprocess.CompletedProcess[str] = subprocess.run(
             [program, command, "shop", *arguments, "-n", namespace],
             capture_output=True,
@@ -34,7 +34,7 @@ def helm(kubectl: Kubectl, namespace: str) -> Helm:
             env=kubectl.environment,
             check=False,
         )
-        assert done.returncode == 0, done.stdout + done.stderr
+        assert bool(done.returncode) is fails, done.stdout + done.stderr
         return done.stdout + (done.stderr if command == "test" else "")
 
     return run
@@ -99,7 +99,7 @@ def test_the_manifests_apply_from_either_side(
     assert left(kubectl, namespace) == set()
 
 
-def test_helm_says_that_its_test_is_only_simulated(helm: Helm, tmp_path: Path) -> None:
+def test_a_helm_test_that_is_only_simulated_does_not_pass(helm: Helm, tmp_path: Path) -> None:
     chart = tmp_path / "chart"
     (chart / "templates").mkdir(parents=True)
     (chart / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
@@ -108,4 +108,5 @@ def test_helm_says_that_its_test_is_only_simulated(helm: Helm, tmp_path: Path) -
         "spec: {restartPolicy: Never, containers: [{name: a, image: curl}]}"
     )
     helm("install", str(chart))
-    assert "gets a simulated node, which does not run curl" in helm("test")
+    said = helm("test", "--timeout=1s", fails=True)
+    assert "does not run curl, so this pod will never end" in said

@@ -5,10 +5,7 @@ import asyncio
 import pytest
 
 from kube import Cluster, ImageRule
-from kube.client.interface import Request
 from tests.sdk.contract.world import manifest
-
-HOOK = {"helm.sh/hook": "pre-install, test"}
 
 
 def pod(name, *images, annotations=None, **spec):
@@ -22,46 +19,10 @@ async def succeed(_):
 
 
 SETTINGS = {
-    "listen": ("127.0.0.1", 0),
+    "assume_success": True,
     "programs": [ImageRule(image="program", run=succeed)],
-    "simulation": {"strict": True, "pods": [{"image": "accepted"}, {"owner": "Job/ruled"}]},
+    "simulation": {"strict": True, "pods": [{"image": "accepted"}]},
 }
-
-
-async def warnings_of(cluster, tree):
-    client, warnings = cluster.client, []
-    obj = await client.create(tree, dry_run=True)
-    request = Request(
-        verb="create", resource=client.resource(type(obj)), namespace="default", body=obj, warnings=warnings
-    )
-    await client.transport.call(request)
-    return warnings
-
-
-@pytest.mark.long
-async def test_a_helm_test_gets_a_warning_for_each_image_that_will_not_run():
-    def job(name):
-        metadata = {"name": name, "labels": {"a": "b"}, "annotations": HOOK}
-        template = {"metadata": {"labels": {"a": "b"}}, "spec": pod("", "curl")["spec"]}
-        spec = {"template": template, "manualSelector": True, "selector": {"matchLabels": {"a": "b"}}}
-        return manifest("batch/v1", "Job", name, spec=spec) | {"metadata": metadata}
-
-    real = manifest("v1", "Node", "real", status={"nodeInfo": {"containerRuntimeVersion": "containerd://2"}})
-    script = {**HOOK, "sim.kube-actors.dev/exit-code.scripted": "0"}
-    async with Cluster(**SETTINGS) as cluster:
-        [warning] = await warnings_of(
-            cluster, pod("a", "curl", "accepted", "program", "scripted", annotations=script)
-        )
-        assert "the Helm test a gets a simulated node, which does not run curl, so" in warning
-        assert len(await warnings_of(cluster, job("plain"))) == 1
-        assert await warnings_of(cluster, job("ruled")) == []
-        assert await warnings_of(cluster, pod("b", "curl", annotations={"helm.sh/hook": "pre-install"})) == []
-        await cluster.client.create(real)
-        await cluster.client.wait_for("node/real", "create")
-        assert (
-            "may get a simulated node" in (await warnings_of(cluster, pod("c", "curl", annotations=HOOK)))[0]
-        )
-        assert await warnings_of(cluster, pod("d", "curl", annotations=HOOK, nodeName="real")) == []
 
 
 @pytest.mark.parametrize("is_strict", [True, False])

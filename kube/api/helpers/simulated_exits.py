@@ -6,9 +6,8 @@ from typing import Final
 NEVER_EXITS: Final = "kube-actors.dev/NeverExits"
 """The type of a pod condition. The kubelet sets it while such a container runs."""
 REMEDIES: Final = (
-    "To choose an outcome, set the pod's annotation sim.kube-actors.dev/exit-code or run-time, or a rule of the "
-    "simulation. To run the command, give the image a program, or use --runtime auto. To let all such containers "
-    "exit with 0, start the cluster with --assume-success or assume_success=True."
+    "Script it with sim.kube-actors.dev/exit-code or run-time (as an annotation or a rule), give the image a "
+    "program, or use --runtime auto. Or let it exit with 0: --assume-success, or assume_success=True."
 )
 HELM_HOOK: Final = "helm.sh/hook"
 HOOK_OF_JOB: Final = "kube-actors.dev/helm-hook"

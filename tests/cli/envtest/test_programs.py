@@ -270,6 +270,21 @@ def test_controllers_and_nodes_can_be_added(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_assume_success_lets_a_simulated_pod_succeed(tmp_path: Path) -> None:
+    pod = {
+        "metadata": {"name": "once"},
+        "spec": {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]},
+    }
+    with envtest(tmp_path, "--nodes", "1", "--assume-success") as plane:
+        plane.call("POST", "/api/v1/namespaces/default/pods", pod)
+        until(
+            lambda: (
+                plane.call("GET", "/api/v1/namespaces/default/pods/once")["status"]["phase"] == "Succeeded"
+            )
+        )
+
+
+@pytest.mark.long
 def test_the_flags_that_a_suite_appends_are_honoured(tmp_path: Path) -> None:
     policy = {
         "apiVersion": "audit.k8s.io/v1",
