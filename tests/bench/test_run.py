@@ -135,7 +135,7 @@ def test_the_own_cluster_gets_the_namespace_that_it_lacks(fake, namespace, creat
 )
 def test_nodes_are_chosen_unless_the_user_has_described_them(process, fields, up, flags):
     run(plan_with(**fields), up=up)
-    assert process.flags == flags
+    assert process.flags == [*flags, "--assume-success"]
 
 
 @pytest.mark.parametrize("up", [None, "--data-dir=a"])

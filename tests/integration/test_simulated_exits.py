@@ -211,6 +211,13 @@ async def test_an_exit_code_that_is_added_later_ends_the_pod():
         assert "CommandNotRun" not in await client.why(pod)
 
 
+async def test_the_health_of_a_job_that_never_ends_is_not_checked():
+    async with Cluster(manifests=[build_job("endless"), build_job("plain", PLAIN)]) as cluster:
+        await cluster.advance("10s")
+        statuses = {each.name: each.status for each in (await cluster.health()).checks}
+        assert (statuses["Job endless"], statuses["Job plain"]) == ("not checked", "healthy")
+
+
 @pytest.mark.parametrize("assume_success", [False, True])
 async def test_a_copy_inherits_the_setting(assume_success, tmp_path):
     async with Cluster(assume_success=assume_success) as cluster:

@@ -58,7 +58,7 @@ CASES = {
 @pytest.mark.parametrize(("objects", "remedy", "reason", "words"), CASES.values(), ids=CASES)
 def test_a_cron_job_without_a_running_pod_is_explained(objects, remedy, reason, words):
     async def findings():
-        async with Cluster(nodes=1, seed=1, clock=LoopClock(START)) as cluster:
+        async with Cluster(nodes=1, seed=1, assume_success=True, clock=LoopClock(START)) as cluster:
             for each in objects:
                 await cluster.client.create(each)
             await asyncio.sleep(70)

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.helpers.nodes import is_simulated
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
+from kube.api.helpers.simulated_exits import NEVER_EXITS
 from kube.api.readiness import ROLLOUT_KINDS, is_status_current
 from kube.api.types.core_v1 import Container, ContainerStatus, Pod, PodTemplateSpec, Service
 from kube.apimachinery.meta.accessor import controller_of, has_condition, is_controlled_by
@@ -407,7 +408,13 @@ class Review:
             for trouble in rules.iter_bad_conditions(job, self._now):
                 entry.record_trouble(*trouble)
                 return
-            if job.status.active or job.status.succeeded or job.status.failed:
+            if any(
+                has_condition(each.status.conditions, NEVER_EXITS)
+                for each in pods
+                if not is_pod_terminal(each)
+            ):
+                entry.record("not checked", "it never ends, because nothing says how its simulated pod exits")
+            elif job.status.active or job.status.succeeded or job.status.failed:
                 entry.record("healthy", "it runs")
             else:
                 stalled = self._waits.measure(

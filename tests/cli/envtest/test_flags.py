@@ -183,7 +183,7 @@ async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: py
     monkeypatch.setattr("kube.apiserver.admission.plugins.chain.AdmissionChain", noted)
     settings = {"runtime_config": {GANGS: True}, "enable_admission_plugins": OPTIONAL_PLUGINS}
     async with Cluster(nodes=0, controllers=(), scheduler=False, **settings):
-        assert names == {*PLUGINS, *OPTIONAL_PLUGINS}
+        assert names == {*PLUGINS, *OPTIONAL_PLUGINS, "SimulatedExits"}  # the last one has no flag
 
 
 @pytest.mark.parametrize(

@@ -57,7 +57,7 @@ workqueue_depth{name="endpoint_slice"} 0.0
 
 
 async def test_controllers_export_upstreams_metrics() -> None:
-    async with Cluster(nodes=2) as cluster:
+    async with Cluster(nodes=2, assume_success=True) as cluster:
         client = cluster.client
         for kind, content in OBJECTS.items():
             metadata = {"name": "web", "namespace": "default", **content.get("metadata", {})}

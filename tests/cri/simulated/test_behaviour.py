@@ -175,8 +175,9 @@ def test_every_known_key_is_fine():
         ("regular", "Never", 1.0),
     ],
 )
-def test_the_default_behaviour_depends_on_the_restart_policy(kind, policy, run_time):
-    assert default_behaviour(kind, policy).run_time == run_time
+def test_only_init_containers_exit_unless_success_is_assumed(kind, policy, run_time):
+    assert default_behaviour(kind, policy, assume_success=True).run_time == run_time
+    assert default_behaviour(kind, policy).run_time == (0.0 if kind == "init" else FOREVER)
 
 
 @pytest.mark.parametrize(

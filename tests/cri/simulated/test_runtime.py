@@ -34,7 +34,7 @@ async def test_a_container_runs_for_ever_without_a_timer(rig: Rig):
 @pytest.mark.parametrize(
     ("image", "command", "states"),
     [
-        ("job", (), "EXITED"),
+        ("job", (), "RUNNING"),
         ("registry.k8s.io/pause:3.10", (), "RUNNING"),
         ("job", ("sleep", "60"), "RUNNING"),
         ("job", ("sh", "-c", "echo hello; exit 3"), "EXITED"),
@@ -176,9 +176,10 @@ async def test_an_unknown_amount_is_refused(rig: Rig):
         await rig.container(await rig.sandbox(cpu_usage="much"))
 
 
-async def test_without_programs_a_command_succeeds_and_a_container_can_be_removed(rig: Rig):
+async def test_without_programs_an_unknown_command_succeeds_and_a_container_can_be_removed(rig: Rig):
     container = await rig.container(await rig.sandbox())
-    assert (await rig.runtime.exec_sync(container, ["false"], 1)).exit_code == 0
+    assert (await rig.runtime.exec_sync(container, ["false"], 1)).exit_code == 1
+    assert (await rig.runtime.exec_sync(container, ["curl"], 1)).exit_code == 0
     await rig.runtime.remove_container(container)
     assert (await rig.status()).containers == ()
 

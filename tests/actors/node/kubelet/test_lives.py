@@ -148,8 +148,8 @@ async def test_a_pod_that_is_deleted_by_force_leaves_nothing(world):
 @pytest.mark.parametrize(
     ("policy", "annotations", "phase", "exit_code"),
     [
-        ("Never", {}, "Succeeded", 0),
-        ("OnFailure", {}, "Succeeded", 0),
+        ("Never", {"exit-code": "0"}, "Succeeded", 0),
+        ("OnFailure", {"exit-code": "0"}, "Succeeded", 0),
         ("Never", {"exit-code": "3"}, "Failed", 3),
         ("Never", {"run-time": "0s"}, "Succeeded", 0),
     ],
@@ -273,7 +273,9 @@ async def test_an_init_container_that_fails_permanently_fails_the_pod(world):
 
 async def test_sidecars_outlive_the_others_and_end_with_them(world):
     await world.node().start(world.system)
-    await world.create("job", init_containers=(SIDECAR,), restart_policy="Never")
+    await world.create(
+        "job", annotations={"exit-code.web": "0"}, init_containers=(SIDECAR,), restart_policy="Never"
+    )
     pod = await world.running("job")
     assert pod.status.init_container_statuses[0].started
     await world.advance(1)
@@ -476,7 +478,7 @@ async def test_admission_uses_a_label_that_was_just_set(world):
 
 async def test_the_node_admits_its_maximum_of_pods_and_another_when_one_has_ended(world):
     await world.node(capacity={"pods": "1"}).start(world.system)
-    await world.create("one", restart_policy="Never")
+    await world.create("one", annotations={"exit-code": "0"}, restart_policy="Never")
     await world.running("one")
     await world.create("two")
     pod = await world.until("two", lambda pod: pod.status.phase == "Failed")
