@@ -1,6 +1,5 @@
 """A simulated pod says when its outcome could mislead."""
 
-
 import pytest
 
 from kube import Cluster

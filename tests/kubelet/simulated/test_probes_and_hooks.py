@@ -49,7 +49,7 @@ PASSING = {
     "unknown": run("curl", "localhost"),
     "answered": run("ping"),
     "patient": run("slow") | {"timeoutSeconds": 6},
-    "file": run("sh", "-c", "if [ -f /tmp/ready ]; then exit 0; else exit 1; fi"),
+    "file": run("sh", "-c", "if [ -f /data/ready ]; then exit 0; else exit 1; fi"),
     "named-port": {"httpGet": {"port": "http"}},
     "other-port": {"tcpSocket": {"port": 81}},
 }
