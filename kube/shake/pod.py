@@ -7,7 +7,7 @@ environment variables and ports in place while ``kube shake`` kills and restarts
 import asyncio
 from collections.abc import Callable
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, get_args
 
 from kube.api.types.core_v1 import Container, Pod, Service
 from kube.apimachinery import serializer
@@ -17,7 +17,7 @@ from kube.cluster.cluster import Cluster
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
 from kube.cri.programs.processes.rewriting import is_safe_env_var
-from kube.cri.programs.rules import ImageRule
+from kube.cri.programs.rules import IgnorableField, ImageRule
 from kube.kubelet.containers.prober import resolve_probe
 from kube.sdk.programs.program import PodProgram
 from kube.shake.core.installation import OperatorDeployment
@@ -38,7 +38,11 @@ class OperatorPod:
     """
 
     def __init__(self, deployed: OperatorDeployment, cluster: Callable[[], Cluster]) -> None:
-        self.rule = ImageRule(image=deployed.container["image"], run=self._run_placeholder_container)
+        self.rule = ImageRule(
+            image=deployed.container["image"],
+            run=self._run_placeholder_container,
+            ignore=get_args(IgnorableField),
+        )
         """Replaces the operator's container with a placeholder."""
         self._deployed = deployed
         self._cluster = cluster

@@ -29,6 +29,7 @@ from kube.cri.programs.entry_points import (
     build_base_environment,
     build_import_path_variable,
 )
+from kube.cri.programs.mount_paths import list_files_below_temporary_volumes
 from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule, find_image_rule
 from kube.cri.stats import ImageFsInfo
@@ -84,7 +85,7 @@ class HostImageService:
         if "/" in holder:
             raise RuntimeServiceError(f"{name} is a host image, which can't be mounted as a volume")
         # With the user's HOME, clients would find ~/.kube/config and prefer it to the pod's service account.
-        variables = build_base_environment(rule, self._environment) | {"HOME": host_root.HOME}
+        variables = {"HOME": host_root.HOME} | build_base_environment(rule, self._environment)
         if rule.app:
             variables |= build_import_path_variable()
         env = tuple(f"{name}={value}" for name, value in variables.items())
@@ -101,7 +102,8 @@ class HostImageService:
                 f"no command specified: give the container a command, or add one to the rule for {rule.image}"
             )
         envs = tuple((dict(config.envs) | variables).items())
-        mounts = (*fit_rule_mounts(rule, config.mounts), *config.mounts)
+        kept = list_files_below_temporary_volumes(rule, config, self._environment)
+        mounts = (*fit_rule_mounts(rule, config.mounts), *config.mounts, *kept)
         return replace(config, command=config.command or tuple(entry_point), envs=envs, mounts=mounts)
 
     async def release_container_rootfs(self, holder: str) -> None:

@@ -8,26 +8,29 @@ and variables is then rewritten to its actual location.
 import os
 import shutil
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
 
-from kube.cri.interface import ContainerConfig, Mount, PodSandboxConfig, RuntimeServiceError
-from kube.cri.oci import host_images
+from kube.cri.interface import ContainerConfig, ExecSyncResponse, Mount, PodSandboxConfig, RuntimeServiceError
+from kube.cri.oci import host_images, host_root
 from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
-from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
+from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
 from kube.cri.programs.control import build_mounts_variable
-from kube.cri.programs.entry_points import adapt_to_container, build_base_environment
+from kube.cri.programs.entry_points import adapt_to_container, build_base_environment, select_arguments
 from kube.cri.programs.file_names import is_renamed_file_mount
-from kube.cri.programs.mount_paths import select_hiding_paths
-from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.mount_paths import has_files, list_files_below_temporary_volumes, select_hiding_paths
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.references import HOST
 from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
+from kube.cri.relay import TCPProxy
+from kube.cri.simulated.exec_commands import interpret_command
 
 
 class HostProgramContainerManager(ContainerManager):
@@ -41,6 +44,7 @@ class HostProgramContainerManager(ContainerManager):
         (original config, image rule).
         """
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
+        self._localhost_proxies: dict[str, list[TCPProxy]] = {}
 
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, sandbox_config: PodSandboxConfig | None = None
@@ -50,10 +54,9 @@ class HostProgramContainerManager(ContainerManager):
         rule = self._programs.find_image_rule(config.image)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
-        environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
         with translate_os_errors():
-            possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
+            possible = build_program_config(config, rule, os.environ, str(Path.cwd()), files)
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is not None and not sandbox.config.host_users:  # an ID-mapped root has only one disk
             disks = find_disk_mount_points(Path("/proc/self/mountinfo").read_text())  # noqa: ASYNC240  # procfs does not block
@@ -65,6 +68,15 @@ class HostProgramContainerManager(ContainerManager):
         return container_id
 
     async def start_container(self, container_id: str) -> None:
+        record = self.get_container(container_id).record
+        rule = self._programs.find_image_rule(record.config.image)
+        if rule is not None and rule.is_process:
+            proxies = self._localhost_proxies.setdefault(container_id, [])
+            with translate_os_errors():
+                for port in rule.localhost_ports:
+                    proxies.append(
+                        await forward_localhost_port(self._machine, self._sandboxes[record.sandbox_id], port)
+                    )
         await super().start_container(container_id)
         if container_id in self._wanted:
             config, rule = self._wanted[container_id]
@@ -86,13 +98,27 @@ class HostProgramContainerManager(ContainerManager):
     async def remove_container(self, container_id: str) -> None:
         await super().remove_container(container_id)
         self._wanted.pop(container_id, None)
+        for proxy in self._localhost_proxies.pop(container_id, ()):
+            await proxy.aclose()
         if (stand_in := self._stand_ins.pop(container_id, None)) is not None:
             await stand_in.aclose()
 
     async def aclose(self) -> None:
+        for proxy in chain.from_iterable(self._localhost_proxies.values()):
+            await proxy.aclose()
         for stand_in in self._stand_ins.values():
             await stand_in.aclose()
         await super().aclose()
+
+    async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
+        """Interprets a probe or a hook that may not run, as a simulated node does."""
+        config = self.get_container(container_id).record.config
+        if config.image_ref.startswith(host_images.PREFIX) or self._programs.allows_exec(cmd[0]):
+            return await super().exec_sync(container_id, cmd, timeout)
+        mounts = [replace(each, host_path=f"{self._machine.root}{each.host_path}") for each in config.mounts]
+        return await interpret_command(
+            tuple(cmd), replace(config, mounts=tuple(mounts)), timeout, self._clock
+        )
 
     def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
@@ -104,11 +130,10 @@ class HostProgramContainerManager(ContainerManager):
             return super().build_exec_spec(container_id, command, terminal=terminal)
         # The command would run a program from the host, so it needs the cluster owner's permission.
         program = command[0]
-        names = (program, shutil.which(program) or program)
-        if all(self._programs.find_image_rule(f"{HOST}{name}") is None for name in names):
+        if not self._programs.allows_exec(program):
             raise RuntimeServiceError(
                 f'exec: "{program}": pods may run only commands that the cluster\'s owner allows, with '
-                f"kube up --program {HOST}{names[1]}, or with programs= of Cluster"
+                f"kube up --program {HOST}{shutil.which(program) or program}, or with programs= of Cluster"
             )
         return super().build_exec_spec(container_id, command, terminal=terminal)
 
@@ -126,13 +151,18 @@ def build_program_config(
     """
     folders = {mount.container_path: mount.container_path for mount in config.mounts}
     hiding = select_hiding_paths(rule, folders, environment)
+    for path in filter(has_files, hiding if rule.is_process and rule.mount_volumes else ()):
+        raise RuntimeServiceError(
+            f"this machine has files at {path}, where the volume would hide programs of the host. "
+            f"Choose another mountPath, or list it in the mountOver of the rule for {rule.image}"
+        )
     for number, mount in enumerate(config.mounts):
         if mount.container_path in hiding:
             file = f"/run/files/{number}/{Path(mount.container_path).name}"
             folders[mount.container_path] = file if mount in files else mount.host_path
     rewriter = PortAndPathRewriter((), int, folders)
-    own = rewriter.rewrite_environment({name: value for name, value in config.envs if is_safe_env_var(name)})
-    arguments = rewriter.rewrite_arguments((*config.command[1:], *config.args))
+    own = rewriter.rewrite_environment(dict(config.envs))
+    arguments = rewriter.rewrite_arguments(select_arguments(rule, config))
     entry_point, of_rule = adapt_to_container(rule, replace(config, envs=tuple(own.items())))
     if rule.app:
         arguments = list(config.args)
@@ -140,13 +170,16 @@ def build_program_config(
             Mount(*paths) for paths in ({path: path for path in rule.mounts} | folders).items()
         )
     volumes = [replace(mount, container_path=folders[mount.container_path]) for mount in config.mounts]
+    kept = list_files_below_temporary_volumes(rule, replace(config, mounts=tuple(volumes)), environment)
     return replace(
         config,
         command=(*entry_point, *arguments) if rule.is_process else SCRIPT,
         args=(),
         working_dir=rule.working_dir or rule.directory or folder,
-        envs=tuple({**build_base_environment(rule, environment), **own, **of_rule}.items()),
-        mounts=(*fit_rule_mounts(rule, volumes), *volumes),
+        envs=tuple(
+            {"HOME": host_root.HOME, **build_base_environment(rule, environment), **own, **of_rule}.items()
+        ),
+        mounts=(*fit_rule_mounts(rule, volumes), *volumes, *kept),
         stdin=config.stdin if rule.is_process else True,
         tty=config.tty and rule.is_process,
     )

@@ -6,7 +6,7 @@ passes the coroutine's output and exit code on to the container's log and status
 
 import asyncio
 import socket
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,6 +22,7 @@ from kube.cri.oci.container import Container
 from kube.cri.oci.records import SandboxRecord
 from kube.cri.oci.sandbox import network_namespace
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
+from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.programs.running import ContainerProcessOrTask
@@ -45,6 +46,21 @@ done
 first character selects an action: ``o`` prints the rest to stdout, ``e`` prints it to stderr, and ``x`` exits
 with it as the exit code.
 """
+
+
+async def forward_localhost_port(machine: NodeLinuxNamespaces, sandbox: SandboxRecord, port: int) -> TCPProxy:
+    """Leads a port of the pod's ``localhost`` to the host's. Raises OSError."""
+    namespace = "" if sandbox.config.host_network else network_namespace(sandbox.status.id)
+    with ExitStack() as on_failure:
+        opened = on_failure.enter_context(await machine.open_socket(socket.AF_INET, namespace=namespace))
+        opened.setsockopt(
+            socket.SOL_SOCKET, socket.SO_REUSEPORT, 1
+        )  # the pod's other containers may have it too
+        opened.bind((LOOPBACK, port))
+        proxy = TCPProxy(f"port {port}", lambda _: open_connection("localhost", port))
+        await proxy.start_accepting(GuardedListener(opened))
+        on_failure.pop_all()
+    return proxy
 
 
 class ExternalProgramBridge:

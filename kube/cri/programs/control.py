@@ -43,6 +43,7 @@ def build_mounts_variable(mounts: Iterable[Mount]) -> dict[str, str]:
 
 class ControlServer:
     def __init__(self) -> None:
+        self.port = 0
         self._containers: dict[str, Methods] = {}
         self._server: asyncio.Server | None = None
         self._in_reserve: set[asyncio.StreamWriter] = set()
@@ -54,7 +55,8 @@ class ControlServer:
         async with self._starting:
             self._server = self._server or await asyncio.start_server(self._accept, LOOPBACK, 0)
         close_listeners_in_forks(self._server)
-        key = f"{self._server.sockets[0].getsockname()[1]}:{secrets.token_hex(16)}"
+        self.port = self._server.sockets[0].getsockname()[1]
+        key = f"{self.port}:{secrets.token_hex(16)}"
         self._containers[key] = methods
         return key
 

@@ -5,7 +5,7 @@ import re
 import shutil
 import site
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -14,7 +14,7 @@ from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs.control import DEFAULT_PORT_VARIABLE, INTERFACE_VARIABLE
 from kube.cri.programs.rules import ImageRule
 
-_INHERITED_BY_HOST_IMAGES: Final = (
+_INHERITED: Final = (
     *("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE"),
     *(("SYSTEMROOT", "SYSTEMDRIVE", "COMSPEC", "PATHEXT", "TEMP", "TMP") if os.name == "nt" else ()),
 )
@@ -26,7 +26,7 @@ BOOTSTRAP_SCRIPT: Final = str(Path(__file__).parents[2] / "sdk" / "programs" / "
 """Runs ``module:name`` in the pod's process."""
 IMPORT_PATH_VARIABLE: Final = "KUBE_PROGRAM_IMPORT_PATH"
 """Holds the cache tag of the cluster's Python, such as ``cpython-313``, and then its import path."""
-NOEXEC_ADVICE: Final = (
+_NOEXEC_ADVICE: Final = (
     "Its files are on a file system that is mounted with noexec. Start a script through its interpreter, as in "
     "sh FILE, or move the volumes with $TMPDIR or a data directory. Secrets always stay in /dev/shm."
 )
@@ -43,15 +43,26 @@ def build_entry_point(rule: ImageRule) -> list[str]:
     return [get_python(rule), BOOTSTRAP_SCRIPT, rule.app] if rule.app else rule.argv
 
 
+def select_variables(host: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
+    return {name: host[name] for name in names if name in host}
+
+
+def select_arguments(rule: ImageRule, container: ContainerConfig) -> tuple[str, ...]:
+    """Returns what follows the rule's command, which replaces the first word of the pod's, or its own repetition."""
+    names = [Path(each).name for each in rule.argv]
+    is_repeated = names and names == [Path(each).name for each in container.command[: len(names)]]
+    return *container.command[len(names) if is_repeated else 1 :], *container.args
+
+
 def build_base_environment(rule: ImageRule, host: Mapping[str, str]) -> dict[str, str]:
     """Returns the environment variables that the pod's own are added to."""
-    variables, venv = dict(host), rule.venv
+    variables = select_variables(host, (*_INHERITED, *rule.inherit_environment))
+    venv = rule.venv
     if rule.host_image:
-        variables = {name: host[name] for name in _INHERITED_BY_HOST_IMAGES if name in host}
         # Prefer the user's active virtualenv. This process may run in a private one that pipx created.
         venv = venv or host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else "")
-        if not venv and site.ENABLE_USER_SITE:
-            variables["PYTHONUSERBASE"] = site.getuserbase()  # a host image has another HOME
+    if not venv:
+        variables["PYTHONUSERBASE"] = site.getuserbase()  # the pod has another HOME
     if venv:
         variables["VIRTUAL_ENV"] = venv
     if venv or rule.host_image:
@@ -139,13 +150,13 @@ def find_executable(
             break
     found = shutil.which(wanted, path=variables.get("PATH"))
     if found is None:
-        if is_on_noexec_mount(locate(wanted)):
-            raise RuntimeServiceError(f'the program "{name}" can\'t run. {NOEXEC_ADVICE}')
+        if _is_on_noexec_mount(locate(wanted)):
+            raise RuntimeServiceError(f'the program "{name}" can\'t run. {_NOEXEC_ADVICE}')
         raise RuntimeServiceError(f'the program "{name}" is not found on the host')
     return str(Path(found).absolute())
 
 
-def is_on_noexec_mount(path: str) -> bool:
+def _is_on_noexec_mount(path: str) -> bool:
     if sys.platform == "linux":
         with suppress(OSError, ValueError):
             return bool(os.statvfs(path).f_flag & os.ST_NOEXEC)

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kube.cri.interface import ContainerConfig
+from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.entry_points import build_base_environment, build_entry_point, get_python
 from kube.cri.programs.rule_mounts import find_host_path
 from kube.cri.programs.rules import ImageRule
@@ -39,8 +39,6 @@ def list_needed_paths(
         "Python": python,
         "the program": _find_program_files(rule, container, variables.get("PATH")),
         "the working directory": (rule.directory,),
-        "your home directory": filter(None, [environment.get("HOME")]),
-        "the temporary directory": (tempfile.gettempdir(),),
     }
     needed = {}
     for description, paths in groups.items():
@@ -49,6 +47,31 @@ def list_needed_paths(
             if path.is_symlink():
                 needed[_resolve(path.parent) / path.name] = description
     return needed
+
+
+def list_files_below_temporary_volumes(
+    rule: ImageRule, container: ContainerConfig, environment: Mapping[str, str]
+) -> list[Mount]:
+    """Returns read-only mounts that keep a program in /tmp reachable although the pod has a volume there."""
+    own = {*rule.mounts, *(each.container_path for each in container.mounts)}
+    covered = {_resolve(each) for each in own}.intersection(list_temporary_dirs())
+    if not covered:
+        return []
+    entries = {
+        str(folder / path.relative_to(folder).parts[0])
+        for path in list_needed_paths(rule, container, environment)
+        for folder in covered.intersection(path.parents)
+    }
+    return [Mount(each, each, readonly=True) for each in sorted(entries - own) if Path(each).exists()]
+
+
+def has_files(path: str) -> bool:
+    """Returns whether this machine has a file at the path, or a directory that is not known to be empty."""
+    try:
+        with os.scandir(path) as entries:
+            return next(entries, None) is not None
+    except OSError:
+        return os.path.exists(path)  # noqa: PTH110  # os.path.exists never raises
 
 
 def _find_program_files(
@@ -85,6 +108,8 @@ def select_hiding_paths(rule: ImageRule, paths: Iterable[str], environment: Mapp
     needed = [*libraries, *map(_resolve, named), *map(_resolve, filter(os.path.isfile, words))]
 
     def hides_code(mount: Path) -> bool:
+        if mount in list_temporary_dirs():  # see list_files_below_temporary_volumes
+            return mount in needed
         return any(map(mount.is_relative_to, libraries)) or any(each.is_relative_to(mount) for each in needed)
 
     return [each for each in paths if each not in rule.mount_over and hides_code(_resolve(Path("/", each)))]

@@ -215,11 +215,14 @@ class PodNetwork:
     def is_own_listener(self, address: Address) -> bool:  # noqa: ARG002  # for subclasses
         return False
 
-    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:  # noqa: ARG002  # for subclasses
-        """Maps each ``NAME_SERVICE_HOST`` with a port of that Service to its name, unless that leads to the Service."""
-        return {}
+    def is_api_port(self, port: int) -> bool:  # noqa: ARG002  # for subclasses
+        return False
 
-    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:  # noqa: ARG002  # for subclasses
+    def find_shared_target(self, address: Address) -> Address | None:  # noqa: ARG002  # for subclasses
+        """Returns the name and the port behind a listener that can't tell its clients apart."""
+        return None
+
+    def find_linked_name(self, pod: ProgramPod, ip: str, port: int) -> str:  # noqa: ARG002  # for subclasses
         """Returns the name that a loopback address stands for, if it stands for only one."""
         return ""
 

@@ -28,7 +28,10 @@ def choose_working_dir(rule: ImageRule, container: ContainerConfig) -> str:
 
 
 def list_rule_mounts(rule: ImageRule) -> list[Mount]:
-    return [Mount(*paths) for paths in sorted(rule.mounts.items())]
+    return [
+        Mount(path, source, readonly=path not in rule.writable_mounts)
+        for path, source in sorted(rule.mounts.items())
+    ]
 
 
 def fit_rule_mounts(rule: ImageRule, volumes: Iterable[Mount]) -> list[Mount]:
@@ -54,5 +57,5 @@ def _split_around(mount: Mount, covering: Sequence[str]) -> Iterator[Mount]:
     names = {each.removeprefix(prefix).partition("/")[0] for each in covering if each.startswith(prefix)}
     for entry in sorted(os.scandir(mount.host_path), key=lambda each: each.name):
         if not entry.is_symlink() or Path(entry).exists():
-            inner = Mount(prefix + entry.name, entry.path)
+            inner = Mount(prefix + entry.name, entry.path, readonly=mount.readonly)
             yield from _split_around(inner, covering) if entry.name in names else (inner,)

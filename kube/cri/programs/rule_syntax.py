@@ -11,7 +11,14 @@ from kube.apimachinery import config_files
 from kube.base.paths import expand_path
 from kube.base.shell import split_command
 from kube.cri.programs.references import HOST, PYTHON_SCHEME
-from kube.cri.programs.rules import ADDRESS_PATTERN, APP_PATTERN, ImageRule, Interface, sort_by_specificity
+from kube.cri.programs.rules import (
+    ADDRESS_PATTERN,
+    APP_PATTERN,
+    IgnorableField,
+    ImageRule,
+    Interface,
+    sort_by_specificity,
+)
 
 _HOST_IMAGE: Final = "host-image"
 _NO_BREAK_SPACE: Final = "it has a no-break space: type a plain one"
@@ -33,6 +40,10 @@ class _Fields(msgspec.Struct, kw_only=True, rename="camel"):
     working_dir: str = ""
     mount_over: list[str] = []
     mount_volumes: bool = True
+    writable_mounts: list[str] = []
+    inherit_environment: list[str] = []
+    localhost_ports: list[int] = []
+    ignore: list[IgnorableField] = []
 
     def __post_init__(self) -> None:
         if "\xa0" in self.command:
@@ -114,6 +125,8 @@ def _build_rule(image: str, what: Any, base: Path = Path()) -> ImageRule:
         what = _parse_program(what.strip())
     if isinstance(what, _Fields):
         fields = msgspec.structs.asdict(what) | {"image": image}
+        for name in ("inherit_environment", "localhost_ports", "ignore"):
+            fields[name] = tuple(fields[name])
         for name in ("directory", "venv"):
             if fields[name]:
                 fields[name] = base / expand_path(fields[name])

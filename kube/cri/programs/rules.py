@@ -24,6 +24,19 @@ APP_PATTERN: Final = re.compile(r"([\w.]+|.+?\.py):([^\W\d][\w.]*(?:\(.*\))?)")
 
 Interface = Literal["auto", "asgi", "asgi2", "wsgi", "aiohttp", "coroutine"]
 
+IgnorableField = Literal[
+    "command",
+    "initContainers",
+    "startupProbe",
+    "readinessProbe",
+    "livenessProbe",
+    "postStart",
+    "preStop",
+    "hostAliases",
+    "dnsConfig",
+    "resources.limits",
+]
+
 ProgramKind = Literal["coroutine", "module", "image", "command"]
 """Decides which fields of a pod have an effect. An address counts as a command."""
 
@@ -72,14 +85,22 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """How ``app``, or the result of its factory, is called. By default, that is guessed from its signature."""
     mounts: Mapping[str, str] = EMPTY_MAP
     """Maps paths in the pod to the host's files or directories that appear there, in place of a Dockerfile's
-    ``COPY``. They are not copies, so the pod's writes reach the host.
+    ``COPY``. They are read-only, except for those in ``writable_mounts``.
     """
     working_dir: str = ""
     """The working directory as a path in the pod, like a Dockerfile's ``WORKDIR``."""
     mount_over: Sequence[str] = ()
     """The mount paths at which a volume may hide the host's own files, or lie among the program's code."""
     mount_volumes: bool = True
-    """Whether the default nodes mount volumes at their paths, where Linux allows that."""
+    """Whether simulated nodes mount volumes at their paths. If not, the program finds the host's files there."""
+    writable_mounts: Sequence[str] = ()
+    """The paths in ``mounts`` through which the pod may change the host's files."""
+    inherit_environment: Sequence[str] = ()
+    """The names of further environment variables that the program gets from the cluster's process."""
+    localhost_ports: Sequence[int] = ()
+    """The ports at which ``localhost`` leads to the host's own servers."""
+    ignore: Sequence[IgnorableField] = ()
+    """The fields of a pod without which its container may run. Otherwise, it waits if one can't be honoured."""
 
     def __post_init__(self) -> None:
         check_fields(self, command=_to_words, mounts=_to_path_strings)
@@ -87,6 +108,9 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
             raise ValueError("a rule needs an image")
         self._check_program()
         self._normalize_pod_paths()
+        for port in self.localhost_ports:
+            if not 0 < port <= 0xFFFF:
+                raise ValueError(f"localhostPorts of {self.image} takes ports from 1 to 65535, not {port}")
         for name in ("directory", "venv"):
             if path := getattr(self, name):
                 force_setattr(self, name, str(expand_path(path).absolute()))
@@ -115,6 +139,11 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
                 for path, source in self.mounts.items()
             }
             force_setattr(self, "mounts", mounts)
+        writable = tuple(normalize("writableMounts", each) for each in self.writable_mounts)
+        force_setattr(self, "writable_mounts", writable)
+        for path in writable:
+            if path not in self.mounts:
+                raise ValueError(f"writableMounts of {self.image} has {path}, which is not in its mounts")
 
     def _check_program(self) -> None:
         try:

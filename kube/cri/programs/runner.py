@@ -2,12 +2,14 @@
 
 import asyncio
 import os
+import shutil
 import sys
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from contextlib import ExitStack
 from functools import partial
 from typing import Any
 
+from kube.api.types.core_v1 import Pod
 from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner
@@ -17,12 +19,11 @@ from kube.cri.programs.capacity import RequestTotal
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks
 from kube.cri.programs.coroutines import PodFunction, run_to_exit_code
 from kube.cri.programs.directories import PodDirectories
-from kube.cri.programs.entry_points import build_rule_environment
+from kube.cri.programs.entry_points import build_rule_environment, select_variables
 from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.log_store import LogStore
 from kube.cri.programs.network import Address, PodNetwork
-from kube.cri.programs.other_servers import warn_about_other_servers
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes.admission import ProcessAdmission
@@ -32,6 +33,7 @@ from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.processes.supervisor import HostProcesses
 from kube.cri.programs.processes.usage import UsageMeter, enforce_memory_limits
 from kube.cri.programs.proxies import SERVICE_IP_PATTERN, list_proxy_exemptions
+from kube.cri.programs.references import HOST
 from kube.cri.programs.rules import ImageRule, find_image_rule, has_rule
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 
@@ -59,7 +61,6 @@ class HostProgramRunner:
         self.directories = directories or PodDirectories()
         self.logs = LogStore(self.directories, clock.now, self.output)
         self.admission = ProcessAdmission()
-        self.fits_machine = fits_machine
         self.pods: dict[str, ProgramPod] = {}
         """The pods with a running sandbox, by UID."""
         self.rules = rules
@@ -83,6 +84,15 @@ class HostProgramRunner:
 
     def has_rule(self, image: str) -> bool:
         return has_rule(self.rules, image)
+
+    def allows_exec(self, program: str) -> bool:
+        """Returns whether a rule lets the containers of real nodes run this further program of the host."""
+        return any(self.has_rule(f"{HOST}{name}") for name in (program, shutil.which(program) or program))
+
+    async def check_mounts(self, rule: ImageRule, container: ContainerConfig, pod: Pod) -> None:
+        """Raises RuntimeServiceError or OSError if a process on a simulated node must not start."""
+        folder = self.directories.ensure_pod_dir(pod.metadata.uid)
+        await self._processes.planner.check(rule, container, pod, folder)
 
     def add_pod(self, pod: ProgramPod) -> None:
         self.remove_pod(pod.uid)
@@ -117,7 +127,8 @@ class HostProgramRunner:
                 self._build_api_access_env(pod, program.config)  # its file may be gone too
 
     def limit_memory(self, program: ContainerProcessOrTask, limit: int) -> None:
-        if self.fits_machine and program.pid:
+        rule = self.find_image_rule(program.config.image)
+        if program.pid and not (rule and "resources.limits" in rule.ignore):
             program.memory_limit = limit
             if limit and all(each.done() for each in self._limit_checks.running()):
                 self._limit_checks.start(enforce_memory_limits(self._programs), name="check")
@@ -190,7 +201,6 @@ class HostProgramRunner:
         if function is None:
             variables = self._build_api_access_env(sandbox, program.config)
             return await self._processes.start(rule, sandbox, pod, program, variables)
-        await warn_about_other_servers(self.network, self.output, pod, program, rule)
         context = self._build_context(rule, sandbox, pod, program)
         program.resources.callback(self._clean_up_coroutine, pod, program, context)
         program.virtual_process = self.network.create_process(pod, context)
@@ -203,7 +213,8 @@ class HostProgramRunner:
         host_port = partial(self.network.allocate_port, pod, program)
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
         rewriter = PortAndPathRewriter([number for _, number in container.ports], host_port, folders)
-        variables = rewriter.rewrite_environment(dict(container.envs))
+        variables = select_variables(os.environ, rule.inherit_environment)
+        variables |= rewriter.rewrite_environment(dict(container.envs))
         if list_proxy_exemptions(os.environ):  # a coroutine has no no_proxy of its own
             variables = {name: SERVICE_IP_PATTERN.sub(LOOPBACK, value) for name, value in variables.items()}
         variables |= self._build_api_access_env(sandbox, container)

@@ -80,8 +80,6 @@ class ContainerProcessOrTask:
         """Runs a further command in a host image, and returns its exit code. Raises RuntimeServiceError."""
         self.execs: DetachedExecs | None = None
         """Owns the commands that clients start with ``execute``."""
-        self.reported_servers: set[str] = set()
-        """The warnings about other servers that the container has had."""
         self.remount: Callable[[], Awaitable[bool]] | None = None
         """Shows restored volumes in the process's mount namespace. Returns whether that has worked."""
         self.resources = ExitStack()
@@ -201,6 +199,8 @@ class ProgramPod(Struct, eq=False):
     """Maps the pod's ports to ports of the host."""
     programs: dict[str, ContainerProcessOrTask] = field(default_factory=dict)
     """The running programs, by container name."""
+    bound_ports: set[int] = field(default_factory=set)
+    """The UDP ports that its Python processes have bound, and the TCP ports that the kernel chose for them."""
     refused_ports: set[int] = field(default_factory=set)
     """The ports to which a client could not connect. The pod may have started to listen since."""
     is_starting_container: bool = False

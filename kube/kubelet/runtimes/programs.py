@@ -126,17 +126,17 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         config = await super().add_env_mounts_and_limits(config, container, pod, status)
         rule = self._programs.find_image_rule(container.image)
         if rule is None:
+            if container in pod.spec.init_containers:
+                self._unsupported.check(pod, container, ())
             return config
         facts = self._downward_api_inputs(pod, status)
         program_pod = self._ensure_program_pod(pod, facts.pod_ips)
         program_pod.is_starting_container = True
         await self._restore_volumes(pod)
-        if self._programs.fits_machine:
+        if rule.is_process:
             config = replace(
                 config, linux=LinuxContainerConfig(build_linux_container_resources(pod, container, 0))
             )
-        if rule.address:
-            program_pod.target = rule.target
         if rule.is_process:
             program_pod.target_ports = await self._list_target_ports(pod)
         gaps = await self._list_cluster_gaps(pod)
@@ -157,7 +157,12 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         if rule.host_image:
             config = replace(config, mounts=(*config.mounts, *self._volumes.mount_host_paths(container, pod)))
         check_references(rule, dict(config.envs))
-        await self._unsupported.report(pod, gaps)
+        self._unsupported.check(pod, container, config.envs)
+        if rule.is_process and not self._programs.network.is_virtual:
+            await self._programs.check_mounts(rule, config, pod)
+        if rule.address:
+            program_pod.target = rule.target
+        self._unsupported.report(pod, gaps)
         folder = self._programs.directories.ensure_pod_dir(pod.metadata.uid)
         config = symlink_renamed_file_mounts(config, folder)
         message = folder / f"{container.name}.{config.attempt}.message"

@@ -148,7 +148,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
             config, devices=await self._volumes.set_up_block_devices(container, facts, self._node.objects)
         )
         if self._unsupported is not None:
-            await self._unsupported.report(pod)
+            self._unsupported.check(pod, container, config.envs)
+            self._unsupported.report(pod)
         image = await self._images.image_status(ImageSpec(container.image))
         ips = status.sandbox.ips if status.sandbox is not None else ()
         return self._manager.build_container_config(

@@ -1,7 +1,7 @@
 """The API objects that the network depends on: names, NetworkPolicies, and the pods and nodes that faults select."""
 
-from collections.abc import Callable, Mapping
-from typing import Any, Final
+from collections.abc import Callable
+from typing import Any
 
 from kube.actors.network.fault_sides import get_zone
 from kube.actors.network.service_routes import ServiceRoutes
@@ -10,21 +10,10 @@ from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
-from kube.cri.network.policy_rules import (
-    CompiledPolicy,
-    Direction,
-    NetworkPolicyPodInfo,
-    Peer,
-    compile_network_policy,
-    to_network_policy_pod_info,
-)
+from kube.cri.network.policy_evaluator import PolicyEvaluator
+from kube.cri.network.policy_rules import Peer
 from kube.simulation.network.hosts import Host
 from kube.simulation.network.timeline import Timeline
-
-_DNS_POD: Final = NetworkPolicyPodInfo(
-    "kube-system", {"k8s-app": "kube-dns"}, ("10.96.0.10",), (("UDP", "dns", 53),)
-)
-"""CoreDNS as kubeadm installs it, for egress policies."""
 
 
 class ClusterObjects:
@@ -39,18 +28,17 @@ class ClusterObjects:
         self.node_ips: dict[str, str] = {}
         self.service_ips: dict[str, str] = {}
         """The name of the last Service that had each cluster IP."""
+        self._policies = PolicyEvaluator()
         self.handlers: dict[type[Any], Callable[[Any, Any], None]] = {
             Service: self._on_service_changed,
             EndpointSlice: self.names.on_endpoint_slice_changed,
             Namespace: self._on_namespace_changed,
-            NetworkPolicy: self._on_policy_changed,
+            NetworkPolicy: self._policies.on_policy_changed,
             Node: self._on_node_changed,
             Pod: self._on_pod_changed,
         }
         self._timeline = timeline
         self._images = images
-        self._namespace_labels: dict[str, Mapping[str, str]] = {}
-        self._policies: dict[str, dict[str, CompiledPolicy]] = {}
 
     def get_zone(self, node: str) -> str:
         return get_zone(self, node)
@@ -67,36 +55,13 @@ class ClusterObjects:
         if source is target:
             return ""
         client, server = self._to_peer(source), self._to_peer(target)
-        if names := self._find_denying_policies("egress", client, server, "TCP", port):
-            return f"NetworkPolicy {names} denies the egress from {source} to port {port} of {target}"
-        if names := self._find_denying_policies("ingress", client, server, "TCP", port):
-            return f"NetworkPolicy {names} denies the ingress to port {port} of {target}"
-        return ""
+        return self._policies.explain_denial(client, server, port, source=str(source), target=str(target))
 
     def explain_dns_denial(self, source: Host) -> str:
-        server = Peer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
-        names = self._find_denying_policies("egress", self._to_peer(source), server, "UDP", 53)
-        return names and f"NetworkPolicy {names} denies the egress to cluster DNS: allow UDP port 53"
+        return self._policies.explain_dns_denial(self._to_peer(source))
 
     def _to_peer(self, host: Host) -> Peer:
-        pod = self.pods.get(host.uid)
-        info = None if pod is None else to_network_policy_pod_info(pod, (host.ip,))
-        return Peer(host.ip, info, self._namespace_labels.get(host.namespace, {}))
-
-    def _find_denying_policies(
-        self, direction: Direction, client: Peer, server: Peer, protocol: str, port: int
-    ) -> str:
-        pod = client.pod if direction == "egress" else server.pod
-        if pod is None:
-            return ""
-        selecting = {
-            name: policy
-            for name, policy in self._policies.get(pod.namespace, {}).items()
-            if direction in policy.rules and policy.pods.matches(pod.labels)
-        }
-        if any(policy.allows(direction, client, server, protocol, port) for policy in selecting.values()):
-            return ""
-        return ", ".join(selecting)
+        return self._policies.build_peer(host.ip, self.pods.get(host.uid))
 
     # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.
 
@@ -107,17 +72,7 @@ class ClusterObjects:
 
     def _on_namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
         self.names.index.on_namespace_changed(old, new)
-        if old is not None:
-            del self._namespace_labels[old.metadata.name]
-        if new is not None:
-            self._namespace_labels[new.metadata.name] = new.metadata.labels
-
-    def _on_policy_changed(self, old: NetworkPolicy | None, new: NetworkPolicy | None) -> None:
-        if old is not None:
-            del self._policies[old.metadata.namespace][old.metadata.name]
-        if new is not None:
-            compiled = compile_network_policy(new, ("ip",))
-            self._policies.setdefault(new.metadata.namespace, {})[new.metadata.name] = compiled
+        self._policies.on_namespace_changed(old, new)
 
     def _on_node_changed(self, old: Node | None, new: Node | None) -> None:
         if old is not None:

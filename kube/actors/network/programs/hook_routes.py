@@ -49,6 +49,9 @@ class HookRoutes:
                 return HostRecord(host)
             names = self._view.routes.index.reverse_lookup(host)
             return HostRecord(f"{names[0]}.svc.{DOMAIN}" if names else host, (host,))
+        if denial := self._view.explain_dns_denial(pod.uid):
+            self._log_once(ListenerKey(host, 53), denial)
+            return None
         if self._view.routes.qualify_name(host, pod.namespace) is None:
             return HostRecord(host)
         await self._resolver.wait_for_new_names(pod, (host,))
@@ -92,11 +95,14 @@ class HookRoutes:
         name, port = key.name, key.port
         await self._wait_once((name, port), lambda: self._view.routes.find_route(name, port).endpoints)
         route = self._view.routes.find_route(name, port)
+        denial = ""
         for endpoint in route.endpoints:
-            if await self._may_listen(*endpoint):
+            if key.owner and (reason := self._view.explain_denial(key.owner, endpoint)):
+                denial = reason
+            elif await self._may_listen(*endpoint):
                 return True
-        if not self._has_starting_pod(route):
-            self._log_refusal(key, route)
+        if denial or not self._has_starting_pod(route):
+            self._log_once(key, denial or route.error or explain_refusal(self._view, key, route))
         return False
 
     def _has_starting_pod(self, route: Route) -> bool:
@@ -148,8 +154,7 @@ class HookRoutes:
             await self._view.changes.wait_for_propagation(condition)
             self._awaited[subject] = True
 
-    def _log_refusal(self, key: ListenerKey, route: Route) -> None:
-        error = route.error or explain_refusal(self._view, key, route)
+    def _log_once(self, key: ListenerKey, error: str) -> None:
         if error and error not in self._logged:
             self._logged[error] = True
             log_refusal(key, error)

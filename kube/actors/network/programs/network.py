@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Final
+from urllib.parse import urlsplit
 
 from kube.actors.network.programs.faults import Flow, ListenerFaults, LocalNodes
 from kube.actors.network.programs.gates import ListenerGates
@@ -70,6 +71,7 @@ class LoopbackServiceNetwork(PodNetwork):
         super().__init__()
         self._system = system
         self._client = client
+        self._get_api_url = get_api_url
         self._tasks = TaskOwner("service listeners")
         self._is_watching = False
         self._view = ClusterView(self._pods_by_ip)
@@ -153,15 +155,20 @@ class LoopbackServiceNetwork(PodNetwork):
         self._view.expect_service(pod.namespace, service.metadata.name)
         name = f"{service.metadata.name}.{pod.namespace}.svc.{DOMAIN}"
         key = build_variable_key(name, port, pod.uid)
-        if key not in self._listeners.by_key and len(self._listeners.by_key) >= SHARING_THRESHOLD:
+        can_share = key not in self._listeners.by_key and not self._view.has_policies
+        if can_share and len(self._listeners.by_key) >= SHARING_THRESHOLD:
             key = key._replace(owner=None)
         return self._listeners.ensure(pod, key, (key.alias_ip or LOOPBACK, 0)).address
 
     def is_own_listener(self, address: Address) -> bool:
         return address in self._listeners.by_address
 
-    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:
-        return self._peers.list_unserved_addresses(pod)
+    def is_api_port(self, port: int) -> bool:
+        return urlsplit(self._get_api_url()).port == port
+
+    def find_shared_target(self, address: Address) -> Address | None:
+        key = self._listeners.by_address[address].key
+        return (key.name, key.port) if key.owner is None and self._view.has_policies else None
 
     def find_host_port(self, service: Service, port: int) -> int | None:
         """Returns the port that ``Cluster.address`` has opened for a Service's port, if any."""
@@ -184,9 +191,10 @@ class LoopbackServiceNetwork(PodNetwork):
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:
         return [
-            f"the NetworkPolicy {each.metadata.name} is not enforced"
+            f"the NetworkPolicy {each.metadata.name} does not restrict connections that leave the cluster"
             for each in await self._client.list(NetworkPolicy, namespace=pod.metadata.namespace)
-            if matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
+            if "Egress" in each.spec.policy_types
+            and matches_if_selector_is_valid(each.spec.pod_selector, pod.metadata.labels)
         ]
 
     # The hook in Python processes. They start after open_peer_directory, so the view is synced.
@@ -205,8 +213,8 @@ class LoopbackServiceNetwork(PodNetwork):
     def relay_direct_link(self, pod: ProgramPod, ip: str, port: int) -> str:
         return self._peers.relay_direct_link(pod, ip, port)
 
-    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:
-        return self._peers.find_linked_name(pod, ip)
+    def find_linked_name(self, pod: ProgramPod, ip: str, port: int) -> str:
+        return self._peers.find_linked_name(pod, ip, port)
 
     async def would_reset(self, address: Address) -> bool:
         listener = self._listeners.by_address.get(address)

@@ -69,18 +69,17 @@ class PeerLinks:
                 return key.name
         return ""
 
-    def find_linked_name(self, pod: ProgramPod, ip: str) -> str:
-        listeners = () if ip == LOOPBACK else list_variable_listeners(self._listeners, pod)
-        return next((each.key.name for each in listeners if each.address[0] == ip), "")
-
-    def list_unserved_addresses(self, pod: ProgramPod) -> dict[Address, str]:
-        return {
-            (each.address[0], each.key.port): each.key.name.partition(".")[0]
-            for each in list_variable_listeners(self._listeners, pod)
-            if not self._is_served_at_own_port(
-                each.key.name, each.key.port, self._fixed_ports.get(each.key.port)
+    def find_linked_name(self, pod: ProgramPod, ip: str, port: int) -> str:
+        holder = self._fixed_ports.get(port)
+        is_of_pod = holder is pod or port in (*pod.host_ports, *pod.declared_ports, *pod.target_ports)
+        for each in list_variable_listeners(self._listeners, pod):
+            # Outside Linux, each NAME_SERVICE_HOST is 127.0.0.1, so only the port tells which Service is meant.
+            is_meant = ip != LOOPBACK or (
+                not is_of_pod and self._is_served_at_own_port(each.key.name, port, holder)
             )
-        }
+            if each.address[0] == ip and is_meant:
+                return each.key.name
+        return ""
 
     def list_direct_flows(self) -> tuple[Flow, ...]:
         flows = []

@@ -42,13 +42,25 @@ class Relay:
         route = view.routes.find_route(name, port)
         listener.balancer.affinity_seconds = route.affinity_seconds
         now = self._clock.monotonic()
+        denial = ""
         for endpoint in listener.balancer.order_endpoints(connection.client_ip, route.endpoints, now):
-            if await self._forward_to_endpoint(listener, connection, endpoint):
+            if reason := self._explain_denial(listener, endpoint):
+                denial = reason
+            elif await self._forward_to_endpoint(listener, connection, endpoint):
                 return
-        error = route.error or explain_refusal(view, listener.key, route)
+        error = denial or route.error or explain_refusal(view, listener.key, route)
         if error and error != listener.last_error:
             listener.last_error = error
             log_refusal(listener.key, error)
+
+    def _explain_denial(self, listener: Listener, endpoint: Address) -> str:
+        """A listener can't tell its clients apart, so all of them must be allowed."""
+        if not self._view.has_policies:
+            return ""
+        reasons = sorted({self._view.explain_denial(each.uid, endpoint) for each in listener.clients})
+        if len(reasons) > 1 and not reasons[0]:
+            return f"{reasons[1]} for one of the pods that share this address. Give the others SERVICE:PORT"
+        return "".join(reasons[:1])
 
     async def _forward_to_endpoint(
         self, listener: Listener, connection: ForwardedConnection, endpoint: Address

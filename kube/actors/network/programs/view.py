@@ -6,13 +6,19 @@ from typing import Any, Final, NamedTuple
 
 from kube.actors.network.route_waits import RouteChanges
 from kube.actors.network.service_routes import DOMAIN, ServiceRoutes
+from kube.api.helpers.pods import is_pod_active
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.cri.programs.network import find_target_ports
+from kube.api.types.networking_v1 import NetworkPolicy
+from kube.cri.network.policy_evaluator import PolicyEvaluator
+from kube.cri.network.policy_rules import Peer as PolicyPeer
+from kube.cri.programs.network import Address, find_target_ports
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES
 
-KINDS: Final = (Service, EndpointSlice, Namespace, Pod, Node)
+KINDS: Final = (Service, EndpointSlice, Namespace, Pod, Node, NetworkPolicy)
+_OUTSIDE_IP: Final = "198.51.100.1"
+"""The address that policies see for a client outside of the pods, as on virtual time."""
 
 
 class Peer(NamedTuple):
@@ -41,14 +47,20 @@ class _Objects:
         self.routes = ServiceRoutes()
         self.pods: dict[str, Pod] = {}
         self.nodes: dict[str, Node] = {}
+        self.policies = PolicyEvaluator()
         self.unsynced_kinds: set[type[Any]] = set(KINDS)
         self.handlers: dict[type[Any], Callable[[Any, Any], None]] = {
             Service: self.routes.on_service_changed,
             EndpointSlice: self.routes.on_endpoint_slice_changed,
-            Namespace: self.routes.index.on_namespace_changed,
+            Namespace: self._on_namespace_changed,
+            NetworkPolicy: self.policies.on_policy_changed,
             Pod: self._on_pod_changed,
             Node: self._on_node_changed,
         }
+
+    def _on_namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
+        self.routes.index.on_namespace_changed(old, new)
+        self.policies.on_namespace_changed(old, new)
 
     def _on_pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         if old is not None:
@@ -139,6 +151,50 @@ class ClusterView:
         if service is None or (hostnames and hostnames != [pod.spec.hostname]):
             return None
         return find_target_ports(service, pod).get(port)
+
+    @property
+    def has_policies(self) -> bool:
+        return self._current.policies.has_policies
+
+    def explain_denial(self, client_uid: str, endpoint: Address) -> str:
+        """Returns why NetworkPolicies deny a client's connection, or "" if they allow it."""
+        if not self.has_policies:
+            return ""
+        ip, port = endpoint
+        server = self._find_pod_by_ip(ip)
+        if server is not None and server.metadata.uid == client_uid:
+            return ""
+        if not client_uid and ip not in self.programs_by_ip:  # the real node decides
+            return ""
+        policies = self._current.policies
+        client = self.pods.get(client_uid)
+        return policies.explain_denial(
+            self._build_policy_peer(client_uid),
+            policies.build_peer(ip, server),
+            port,
+            source="outside" if client is None else f"pod {client.metadata.name}",
+            target=ip if server is None else f"pod {server.metadata.name}",
+        )
+
+    def explain_dns_denial(self, client_uid: str) -> str:
+        if not self.has_policies:
+            return ""
+        return self._current.policies.explain_dns_denial(self._build_policy_peer(client_uid))
+
+    def _find_pod_by_ip(self, ip: str) -> Pod | None:
+        for each in self.programs_by_ip.get(ip, ()):
+            return self.pods.get(each.uid)
+        return next(
+            (each for each in self.pods.values() if each.status.pod_ip == ip and is_pod_active(each)), None
+        )
+
+    def _build_policy_peer(self, uid: str) -> PolicyPeer:
+        pod = self.pods.get(uid)
+        ip = _OUTSIDE_IP if pod is None else pod.status.pod_ip
+        if not ip:  # a program can be faster than its pod's status
+            started = (ip for ip, pods in self.programs_by_ip.items() for each in pods if each.uid == uid)
+            ip = next(started, _OUTSIDE_IP)
+        return self._current.policies.build_peer(ip, pod)
 
     def has_ip(self, ip: str) -> bool:
         return ip in self.programs_by_ip or bool(self.routes.index.reverse_lookup(ip))

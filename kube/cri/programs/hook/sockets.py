@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import _socket
+import errno
+import os
 import sys
 from _socket import (
     AF_INET,
@@ -16,7 +18,7 @@ from _socket import (
 )
 from _socket import socket as native_socket
 
-from .node import Node
+from .node import LOCAL_HOSTS, Node
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -59,13 +61,49 @@ def translate(ask: Callable[[Any, int, bool], tuple[str, int]], sock: Any, addre
     return (host, port, *address[2:])
 
 
+def _route(node: Node, sock: Any, address: Any) -> Any:
+    """A client that has bound 0.0.0.0 is on loopback too. To reach another machine, it needs a new socket."""
+    target = translate(node.route, sock, address)
+    is_translated_tcp = target is not address and _get_type(sock) == SOCK_STREAM
+    if (
+        is_translated_tcp
+        and os.name != "nt"
+        and not _is_loopback(target[0])
+        and _is_loopback(sock.getsockname()[0])
+    ):
+        unbound = native_socket(_get_family(sock), SOCK_STREAM)
+        unbound.setblocking(sock.gettimeout() is None)
+        os.dup2(unbound.fileno(), sock.fileno(), inheritable=False)
+        unbound.close()
+    return target
+
+
+def _is_loopback(host: str) -> bool:
+    return host in LOCAL_HOSTS or host.startswith(("127.", "::ffff:127."))
+
+
+def _bind(sock: Any, wanted: Any, address: Any) -> None:
+    is_moved = address is not wanted and address[0] == "::ffff:127.0.0.1" != wanted[0]
+    if not (is_moved and sock.getsockopt(_socket.IPPROTO_IPV6, _socket.IPV6_V6ONLY)):
+        native_socket.bind(sock, address)
+        return
+    try:
+        native_socket.bind(sock, ("::1", address[1]))
+    except OSError as error:
+        if error.errno != errno.EADDRNOTAVAIL:
+            raise
+        # Linux without IPv6 addresses still accepts "::", so servers expect to succeed. They bind 127.0.0.1 as well.
+        sock.setsockopt(_socket.IPPROTO_IPV6, _socket.IPV6_V6ONLY, 0)
+        native_socket.bind(sock, ("::ffff:127.255.255.254", address[1]))
+
+
 def _build_socket_methods(node: Node) -> dict[str, object]:
     def connect(sock: Any, address: Any) -> None:
-        native_socket.connect(sock, translate(node.route, sock, address))
+        native_socket.connect(sock, _route(node, sock, address))
 
     def connect_ex(sock: Any, address: Any) -> int | None:
         try:
-            return native_socket.connect_ex(sock, translate(node.route, sock, address))
+            return native_socket.connect_ex(sock, _route(node, sock, address))
         except ConnectionRefusedError as error:
             return error.errno
 
@@ -74,7 +112,7 @@ def _build_socket_methods(node: Node) -> dict[str, object]:
         return native_socket.sendto(sock, data, *arguments[:-1], *address)
 
     def bind(sock: Any, address: Any) -> None:
-        native_socket.bind(sock, translate(node.bind, sock, address))
+        _bind(sock, address, translate(node.bind, sock, address))
         is_tcp = _get_family(sock) in (AF_INET, AF_INET6) and _get_type(sock) == SOCK_STREAM
         if is_tcp and address[1] == 0:
             node.ask("add_port", sock.getsockname()[1], str(address[0]))

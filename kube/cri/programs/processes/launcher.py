@@ -4,7 +4,7 @@ This script mounts the pod's volumes in a new mount namespace, and then execs th
 host: a directory that lacks a mount point is covered with a read-only copy that has one.
 
 Its arguments take four forms. Each MOUNT is a source, a target and a mode, with outer mounts first. The mode is
-``ro`` or ``rw`` for a volume, and ``own`` for the files of a rule.
+``ro`` or ``rw`` for a volume, and ``own-ro`` or ``own-rw`` for the user's files.
 
     run SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
     join PID SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
@@ -194,7 +194,7 @@ def _mount_in_new_namespace(scratch: Path, mounts: _Mounts) -> None:
     for parent, targets in group_missing_paths(list(mounts)).items():
         _cover_with_copy(parent, scratch, {each: sources[each] for each in targets})
     for target, (_, mode) in mounts.items():
-        _bind(sources[target], target, is_read_only=mode == "ro")
+        _bind(sources[target], target, is_read_only=mode.endswith("ro"))
         # The node creates mount points in volumes, but not among the user's files.
         inner = [each for each in mounts if is_below(each, target)]
         for parent, targets in group_missing_paths(inner).items():
@@ -292,7 +292,7 @@ def _copy_entries(directory: Path, copy: Path, origin: Path | None) -> None:
                 place.symlink_to(f"{_ORIGINAL_DIR_NAME}/{entry.name}")
                 continue
             create_mount_point(place, source)
-            _bind(source, place)
+            _bind(source, place, is_read_only=entry.is_symlink() and not os.access(directory, os.W_OK))
 
 
 def _bind(source: str | Path, target: Path, *, is_read_only: bool = False) -> None:
@@ -313,7 +313,7 @@ def _remount(pid: str, mounts: _Mounts) -> None:
     current = {source: Path(source).stat() for source, _ in mounts.values()}
     _enter_namespaces_of(pid)
     for target, (source, mode) in mounts.items():
-        if mode == "own" or os.path.samestat(current[source], target.stat()):
+        if mode.startswith("own") or os.path.samestat(current[source], target.stat()):
             continue
         if not os.path.samestat(current[source], Path(source).stat()):
             sys.exit(f"another mount hides {source}")

@@ -31,19 +31,24 @@ def list_volumes(container: ContainerConfig) -> list[Mount]:
 
 class MountPlan:
     """``obstacle`` says why nothing can be mounted, if that is so. ``unsupported`` has the mount paths of volumes
-    whose type these nodes lack. Raises OSError.
+    whose type these nodes lack. ``copies`` replace the rule's mounts. Raises OSError.
     """
 
     def __init__(
-        self, rule: ImageRule, container: ContainerConfig, obstacle: str, unsupported: Sequence[str] = ()
+        self,
+        rule: ImageRule,
+        container: ContainerConfig,
+        obstacle: str,
+        unsupported: Sequence[str] = (),
+        copies: Sequence[Mount] = (),
     ) -> None:
         self._rule = rule
         self._container = container
         self._mounted: list[Mount] = []
-        self._of_rule = list_rule_mounts(rule)
+        self._of_rule = copies or list_rule_mounts(rule)
         self._skipped: dict[str, str] = {}
         """The reason for each mount path without a volume."""
-        self.protected_paths: list[str] = []
+        self._protected_paths: list[str] = []
         """Those at which the host's own files are mounted read-only."""
         self.sources = (*container.mounts, *self._of_rule)
         """All mounts, with their paths on the host."""
@@ -74,8 +79,11 @@ class MountPlan:
                 self._mounted.append(mount)
         self._mounted += [each for each in self._of_rule if not self._is_covered(each.container_path)]
         exposed = filter(self._is_exposed, self._skipped)
-        self.protected_paths = [each for each in exposed if not self._find_needed(each)]
-        self._mounted += (Mount(each, each, readonly=True) for each in self.protected_paths)
+        self._protected_paths = [each for each in exposed if not self._find_needed(each)]
+        with_mounted = replace(self._container, mounts=tuple(self._mounted))
+        kept = mount_paths.list_files_below_temporary_volumes(self._rule, with_mounted, os.environ)
+        self._protected_paths += (each.host_path for each in kept)
+        self._mounted += (Mount(each, each, readonly=True) for each in self._protected_paths)
 
     def _find_obstacle(self, mount: Mount) -> str:
         path = mount.container_path
@@ -102,6 +110,8 @@ class MountPlan:
     def _may_change_code(self, mount: Mount, *, exists: bool) -> bool:
         """Hiding the host's files protects them, so fewer volumes are refused where the host has the path."""
         path = mount.container_path
+        if Path(os.path.realpath(path)) in mount_paths.list_temporary_dirs():
+            return bool(mount_paths.select_hiding_paths(self._rule, [path], os.environ))
         if self._rule.host_image:
             return exists and any(is_within(each, path) for each in os.get_exec_path())
         if path not in self._code_paths:
@@ -127,8 +137,8 @@ class MountPlan:
     def _find_needed(self, path: str) -> str:
         """Describes what the process needs of the host's files at a path, if anything."""
         real = os.path.realpath(path)
-        if Path(real) in mount_paths.list_temporary_dirs():
-            return "a temporary directory that other programs share"
+        if Path(real) in mount_paths.list_temporary_dirs():  # what lies below it stays reachable
+            return self._needed_paths.get(Path(real), "")
         return next((what for each, what in self._needed_paths.items() if is_within(str(each), real)), "")
 
     def _is_covered(self, path: str) -> bool:
@@ -181,7 +191,7 @@ class MountPlan:
         """
         if not build_launcher_command():
             return []
-        of_user = {*self._rule.mounts.values(), *self.protected_paths}
+        of_user = {*self._rule.mounts.values(), *self._protected_paths}
         words: list[str] = []
         earlier: list[Mount] = []
         for mount in self._list_targets():
@@ -189,8 +199,12 @@ class MountPlan:
             if outer and outer[-1].host_path not in of_user:
                 _create_mount_point(mount, outer[-1])
             earlier.append(mount)
-            writable_mode = "own" if mount.host_path in of_user else "rw"
-            words += (mount.host_path, mount.container_path, "ro" if mount.readonly else writable_mode)
+            mode = "ro" if mount.readonly else "rw"
+            words += (
+                mount.host_path,
+                mount.container_path,
+                f"own-{mode}" if mount.host_path in of_user else mode,
+            )
         return words
 
     def _resolve_target(self, mount: Mount) -> Mount:
@@ -217,18 +231,24 @@ class MountPlan:
                     missing.setdefault(str(own.container_path / inner), []).append(point)
         return missing
 
+    def refuse_exposed_files(self) -> None:
+        """Raises RuntimeServiceError if the program would take this machine's files for those of a volume."""
+        if not self._rule.mount_volumes:
+            return
+        for path, reason in self._skipped.items():
+            if self.locate(path) == path and mount_paths.has_files(path):
+                raise RuntimeServiceError(
+                    f"this machine has files at {path}, where the volume can't be mounted, because {reason}. "
+                    "Choose another mountPath, or use --runtime process. To let the pod use the machine's files, "
+                    f"set mountVolumes: false in the rule for {self._rule.image}"
+                )
+
     def describe_skipped(self) -> Iterator[str]:
         for reason in dict.fromkeys(self._skipped.values()):
             paths = ", ".join(path for path, why in self._skipped.items() if why == reason)
             yield f"No volume is mounted at {paths}, because {reason}."
-        if protected := ", ".join(self.protected_paths):
-            yield f"At {protected}, the pod can only read this machine's files, unless the rule's mounts list them."
-        if exposed := [each for each in self._skipped if not self._is_covered(each)]:
-            yield f"The pod can change this machine's files at {', '.join(exposed)}, even with readOnly."
         if any(each.container_path in self._skipped for each in self.sources):
             yield "Variables and arguments still lead to the volume."
-        if self._skipped:
-            yield "--runtime process, which needs Linux, keeps this machine's files from the pod."
 
 
 def _is_in_place(mount: Mount) -> bool:

@@ -13,9 +13,9 @@ from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes import hook_setup, process_tools
 from kube.cri.programs.processes.mount_plan import MountPlan
 from kube.cri.programs.processes.mount_points import is_placeholder
-from kube.cri.programs.processes.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.processes.rewriting import PortAndPathRewriter
 from kube.cri.programs.proxies import exempt_services_from_proxy
-from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path
+from kube.cri.programs.rule_mounts import choose_working_dir, find_host_path, is_within, list_rule_mounts
 from kube.cri.programs.rules import ImageRule
 
 
@@ -69,14 +69,19 @@ class ProcessSpec:
     def _ensure_directory(self, home: str) -> str:
         """A host image's own ``home`` stands in for a working directory that a container runtime would create."""
         rule = self._rule
+        read_only = [each.host_path for each in list_rule_mounts(rule) if each.readonly]
         for path in filter(None, (choose_working_dir(rule, self._container), rule.working_dir)):
             if source := find_host_path(path, self.mounts.sources):
+                if not Path(source).is_dir() and any(is_within(source, each) for each in read_only):
+                    raise RuntimeServiceError(
+                        f"the workingDir {path} is in a read-only mount: create {source}"
+                    )
                 Path(source).mkdir(parents=True, exist_ok=True)
                 return find_host_path(path, self.mounts.visible) or source
         if rule.working_dir and not (
             _is_host_dir(rule.working_dir) or self.mounts.has_mount_below(rule.working_dir)
         ):
-            if home:
+            if home and rule.host_image:
                 return home
             raise RuntimeServiceError(
                 f"the workingDir {rule.working_dir} of the rule for {rule.image} does not exist: "
@@ -91,9 +96,7 @@ class ProcessSpec:
 
     def _build_environment(self, node_variables: Mapping[str, str]) -> dict[str, str]:
         rule = self._rule
-        given = {
-            name: value for name, value in self._container.envs if rule.host_image or is_safe_env_var(name)
-        }
+        given = dict(self._container.envs)
         # An overridden variable must not take a port or open a listener, unless the rule refers to it.
         for name in (rule.environment.keys() - entry_points.list_references(rule)) | node_variables.keys():
             given.pop(name, None)
@@ -137,7 +140,7 @@ class ProcessSpec:
         elif rule.app:
             own, given = entry_points.build_entry_point(rule), list(container.args)
         else:
-            own, given = self._adapt_rule_command(), [*container.command[1:], *container.args]
+            own, given = self._adapt_rule_command(), list(entry_points.select_arguments(rule, container))
         # A coroutine function translates its arguments itself, with pod.path, pod.port and pod.address.
         of_pod = given if rule.app and own else self._rewriter.rewrite_arguments(given)
         if of_pod != given:

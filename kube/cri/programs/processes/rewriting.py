@@ -22,8 +22,9 @@ _UNSAFE_ENV_VAR_PATTERN: Final = re.compile(
 )
 """Environment variables that pods may not set, because they could make the host run other programs."""
 _HARMLESS_ENV_VAR_PATTERN: Final = re.compile(
-    r"NODE_?(?:NAME|IP|ID|ENV)|GIT(?:HUB|LAB)_TOKEN|LDAP_(?:UR[IL]|HOST|USER|PASSWORD)|SSL_?MODE|PYTHONUNBUFFERED"
-    r"|\w+_(?:SERVICE_HOST|SERVICE_PORT\w*|PORT|PORT_\d+_TCP\w*)"
+    r"NODE_?(?:NAME|IP|ID|ENV)|GIT(?:HUB|LAB)_TOKEN|LDAP_(?:UR[IL]|HOST|USER|PASSWORD)|SSL_?MODE"
+    r"|PYTHON(?:UNBUFFERED|DONTWRITEBYTECODE|FAULTHANDLER|HASHSEED|UTF8)|GIT_(?:COMMIT|SHA|BRANCH|TAG)"
+    r"|\w+_(?:SERVICE_HOST|SERVICE_PORT\w*|PORT|PORT_\d+_(?:TCP|UDP|SCTP)\w*)"
 )
 """The exceptions to the pattern above."""
 _PORT_NAME_PATTERN: Final = re.compile(
@@ -161,6 +162,6 @@ def _paths_pattern(paths: tuple[str, ...]) -> re.Pattern[str] | None:
 
 
 def is_safe_env_var(variable: str) -> bool:
-    """Returns whether a pod may set this environment variable for a host program."""
+    """Returns whether a pod may set this environment variable for a rule that allows only one command."""
     name = variable.upper()
     return not _UNSAFE_ENV_VAR_PATTERN.fullmatch(name) or bool(_HARMLESS_ENV_VAR_PATTERN.fullmatch(name))

@@ -1,0 +1,129 @@
+"""Finds what a container asks for and its program can't honour. Such a container does not start. Does no I/O."""
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from pathlib import PurePath
+from typing import Final
+
+from kube.api.types.core_v1 import Container, Lifecycle, LifecycleHandler, PodSpec, Probe
+from kube.cri.programs.processes.rewriting import is_safe_env_var
+from kube.cri.programs.rules import IgnorableField, ImageRule
+from kube.cri.simulated.exec_commands import parse_command
+from kube.kubelet.volumes.files import mount_path
+
+INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ruby|php|uv|celery|alembic")
+_OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
+_HOST_IMAGE: Final = "Set hostImage: true in the rule to run it"
+
+_Gap = tuple[IgnorableField, str]
+"""A field, and why it can't be honoured, with the remedy."""
+
+
+def explain_refusal(
+    spec: PodSpec,
+    container: Container,
+    rule: ImageRule,
+    *,
+    is_virtual: bool,
+    allows_exec: Callable[[str], bool] | None,
+) -> str:
+    """Returns an empty string if the container may start. Only real nodes have ``allows_exec``."""
+    runs_commands = rule.host_image and not is_virtual
+    is_on_real_node = allows_exec is not None
+    remedy = _HOST_IMAGE if rule.is_process and not is_virtual else "Remove it"
+    gaps: list[_Gap] = []
+    if not runs_commands and _is_command_displaced(spec, container, rule):
+        gaps.append(("command", f"the rule's program would run in place of the pod's command. {remedy}"))
+    paths = [mount_path(each) for each in container.volume_mounts]
+    for name, handler in _list_handlers(container).items():
+        if handler.exec is not None and not runs_commands:
+            command = handler.exec.command
+            is_allowed = allows_exec is not None and allows_exec(command[0])
+            if not is_allowed and parse_command(command, paths) is None:
+                gaps.append((name, f"the command of {name} would not run. {remedy}"))
+        action = handler.http_get or handler.tcp_socket
+        if action is not None and action.host not in _OWN_HOSTS and not is_on_real_node:
+            gaps.append((name, f"{name} can't connect to {action.host}. Remove its host"))
+    if not rule.address and (rule.run or not is_on_real_node):
+        gaps += _iter_name_gaps(spec)
+    refused = [(field, text) for field, text in gaps if field not in rule.ignore]
+    if not refused:
+        return ""
+    fields = ", ".join(dict.fromkeys((*rule.ignore, *(field for field, _ in refused))))
+    reasons = ". Also, ".join(text for _, text in refused)
+    return (
+        f"{reasons}. To start the container without that, set ignore: [{fields}] in the rule for {rule.image}"
+    )
+
+
+def explain_refused_variables(rule: ImageRule, names: Iterable[str]) -> str:
+    """A ``command`` rule allows only its own program, so a pod must not make that load other code."""
+    if rule.kind != "command" or not rule.is_process:
+        return ""
+    refused = sorted(each for each in names if not is_safe_env_var(each) and each not in rule.environment)
+    if not refused:
+        return ""
+    return (
+        f"the pod sets {', '.join(refused)}, which could make this machine run other code. "
+        f"Set that in the environment of the rule for {rule.image}, or set hostImage: true there"
+    )
+
+
+def explain_simulated_init_container(
+    spec: PodSpec, container: Container, rules: Mapping[str, ImageRule]
+) -> str:
+    """Takes a container without a rule, and the rules of the pod's others. A program may need what it prepares."""
+    if not _is_init_container(spec, container):
+        return ""
+    waiting = [each for each in rules.values() if not each.address and "initContainers" not in each.ignore]
+    if not waiting or parse_command((*container.command, *container.args), ()) is not None:
+        return ""
+    return (
+        f"the init container would not run, because its image has no rule. Add one, such as "
+        f"--program '{container.image}=host-image'. To only simulate it, set ignore: [initContainers] in the "
+        f"rule for {waiting[0].image}"
+    )
+
+
+def _is_init_container(spec: PodSpec, container: Container) -> bool:
+    """A sidecar does not count, because it never reports success."""
+    return container.restart_policy != "Always" and any(
+        each.name == container.name for each in spec.init_containers
+    )
+
+
+def _is_command_displaced(spec: PodSpec, container: Container, rule: ImageRule) -> bool:
+    if not container.command:
+        return False
+    if rule.address:  # a server can stand in for another, but not for a task
+        return spec.restart_policy != "Always" or _is_init_container(spec, container)
+    if not rule.command:
+        return f"kube program {rule.app}" not in " ".join((*container.command, *container.args))
+    of_rule = [PurePath(each).name.removesuffix(".exe") for each in rule.argv]
+    of_pod = [PurePath(each).name.removesuffix(".exe") for each in container.command]
+    if of_pod[: len(of_rule)] == of_rule:
+        return False
+    # The rule may stand for the image's executable, as `python worker.py` does for /bin/worker.
+    is_named = PurePath(of_pod[0]).stem in (PurePath(each).stem for each in of_rule)
+    return not is_named or (len(of_rule) > 1 and bool(INTERPRETER_PATTERN.fullmatch(of_pod[0])))
+
+
+def _list_handlers(container: Container) -> dict[IgnorableField, Probe | LifecycleHandler]:
+    lifecycle = container.lifecycle or Lifecycle()
+    handlers: dict[IgnorableField, Probe | LifecycleHandler | None] = {
+        "startupProbe": container.startup_probe,
+        "readinessProbe": container.readiness_probe,
+        "livenessProbe": container.liveness_probe,
+        "postStart": lifecycle.post_start,
+        "preStop": lifecycle.pre_stop,
+    }
+    return {name: handler for name, handler in handlers.items() if handler is not None}
+
+
+def _iter_name_gaps(spec: PodSpec) -> Iterator[_Gap]:
+    """Without these fields, a name would lead to another server. The resolver's options change no address."""
+    remedy = "Run the program as a process, with --runtime process"
+    if spec.host_aliases:
+        yield "hostAliases", f"hostAliases would have no effect. {remedy}"
+    if spec.dns_config is not None and (spec.dns_config.nameservers or spec.dns_config.searches):
+        yield "dnsConfig", f"dnsConfig would have no effect. {remedy}"
