@@ -177,11 +177,38 @@ def _enter_new_mount_namespace() -> None:
     try:
         _call_libc("unshare", _NEW_MOUNTS)
     except PermissionError:
-        _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
-        Path("/proc/self/setgroups").write_text("deny")
-        Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
-        Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
+        if user:
+            _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
+        else:
+            _unshare_with_all_ids()
+        if not Path("/proc/self/uid_map").read_text():
+            Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
+        if not Path("/proc/self/gid_map").read_text():
+            Path("/proc/self/setgroups").write_text("deny")
+            Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
     _mount("none", "/", _RECURSIVE | _SLAVE)
+
+
+def _unshare_with_all_ids() -> None:
+    """Keeps root's rights over other users. Only a process outside of the namespace may map their IDs."""
+    assert sys.platform == "linux"
+    reading, writing = os.pipe()
+    helper = os.fork()
+    if not helper:
+        os.close(writing)
+        os.read(reading, 1)
+        for name in ("uid_map", "gid_map"):
+            with suppress(OSError):  # without CAP_SETUID, root maps only itself
+                ranges = map(str.split, Path("/proc/self", name).read_text().splitlines())
+                lines = (f"{first} {first} {count}\n" for first, _, count in ranges)
+                Path(f"/proc/{os.getppid()}", name).write_text("".join(lines))
+        os._exit(0)
+    try:
+        _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
+    finally:
+        os.close(writing)
+        os.close(reading)
+        os.waitpid(helper, 0)
 
 
 def _mount_in_new_namespace(scratch: Path, mounts: _Mounts) -> None:

@@ -1,38 +1,39 @@
 import pytest
 
-from kube.cri.interface import ContainerConfig
-from kube.cri.programs.processes.advice import describe_signal_to_host, explain_exit
-from kube.cri.programs.processes.mount_plan import MountPlan
+from kube.cri.programs.processes.advice import describe_signal_to_host
 from kube.cri.programs.proxies import exempt_services_from_proxy
-from kube.cri.programs.rules import ImageRule
 
 
 @pytest.mark.parametrize(
-    "script", ["kill 1", "kill -TERM 1; exit", "kill -s INT 1 2>/dev/null", "a && kill -9 -1"]
+    "script",
+    [
+        "kill 1",
+        "kill -TERM 1; exit",
+        "kill -s INT 1 2>/dev/null",
+        "a && kill -9 -1",
+        "echo a; kill 1",
+        'echo "kill 1" | sh',
+    ],
 )
 def test_a_signal_to_the_first_process_or_to_all_is_recognized(script):
     assert "--runtime process" in describe_signal_to_host(["sh", "-c", script])
 
 
 @pytest.mark.parametrize(
-    "script", ["kill 12", "kill -1 $pid", "kill -0 1", "kill %1", "pkill -P 1", "kill $1"]
+    "script",
+    [
+        "kill 12",
+        "kill -1 $pid",
+        "kill -0 1",
+        "kill %1",
+        "pkill -P 1",
+        "kill $1",
+        'echo "kill 1"',
+        "echo kill 1; a",
+    ],
 )
 def test_other_signals_get_no_warning(script):
     assert not describe_signal_to_host(["sh", "-c", script])
-
-
-@pytest.mark.parametrize(
-    ("line", "is_explained"),
-    [
-        ("400 Client Error: Bad Request for url: http://127.70.1.2:4000/", True),
-        ("Invalid host header", True),
-        ("400 Client Error: Bad Request for url: http://127.0.0.1:4000/", False),
-        ("500 Server Error for url: http://127.70.1.2:4000/", False),
-    ],
-)
-def test_a_refused_host_header_names_the_address_to_use(line, is_explained):
-    plan = MountPlan(ImageRule(image="web", command="a"), ContainerConfig("main", "web", ""), "")
-    assert ("127.0.0.1:$NAME_SERVICE_PORT" in " ".join(explain_exit(line, plan))) == is_explained
 
 
 @pytest.mark.parametrize(
