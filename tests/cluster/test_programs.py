@@ -4,14 +4,13 @@ import asyncio
 
 import pytest
 
-from kube import ApiError, Cluster, ImageRule, open_store
+from kube import ApiError, Cluster, ImageRule
 from kube.client.interface import Request
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.pod_backend import PodBackend
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeUnavailableError
 from tests.cluster.harness import build_running_pod, create_cluster, on_virtual_time, open_virtual_store
 from tests.cri.programs.workloads import build_pod, idle
-from tests.integration.shared_store.database import Database, build_database
 from tests.platforms import needs
 
 BARE = {"controllers": (), "scheduler": False, "replicas": 1}
@@ -68,30 +67,6 @@ async def test_programs_can_publish_neither_udp_nor_the_port_of_one_node(port):
     with pytest.raises(RuntimeUnavailableError, match=r"cannot publish .* simulated"):
         async with Cluster(**BARE, programs=PROGRAMS, publish=[port]):
             pass
-
-
-@pytest.mark.parametrize(("has_store", "has_directory"), [(False, False), (True, False), (True, True)])
-def test_a_lasting_store_without_a_directory_warns_once_of_its_volumes(
-    has_store, has_directory, tmp_path, caplog
-):
-    async def run_databases():
-        database = Database()
-        async with (
-            open_store() as store,
-            Cluster(
-                store=store if has_store else None,
-                data_dir=tmp_path if has_directory else None,
-                programs=database.programs,
-                nodes=2,
-            ) as cluster,
-        ):
-            assert not list(tmp_path.glob("nodes/persistent_volumes"))
-            for name in cluster.nodes:
-                await cluster.client.apply(build_database(name, name))
-                await database.count_rows_at_next_start()
-
-    asyncio.run(run_databases())
-    assert caplog.text.count("will be lost") == (has_store and not has_directory)
 
 
 @on_virtual_time

@@ -1,5 +1,6 @@
 """What the host decides about a container of the runtime ``process``, and what the pod decides."""
 
+import site
 import sys
 
 import pytest
@@ -81,16 +82,22 @@ def test_a_pod_decides_about_arguments_but_not_about_the_program():
         name="c",
         image="hook",
         image_ref="hook",
-        command=("/manager", "--cert=/usr/bin/tls.crt"),
+        command=("/manager", "--cert=/usr/bin/kube-test/tls.crt"),
         args=("-v",),
-        envs=(("LD_PRELOAD", "/usr/bin/evil.so"), ("CONFIG", "/usr/bin/config")),
-        mounts=(Mount("/usr/bin", "/node/volume"), Mount("/etc/hosts", "/node/hosts")),
+        envs=(("CONFIG", "/usr/bin/kube-test/config"),),
+        mounts=(Mount("/usr/bin/kube-test", "/node/volume"), Mount("/etc/hosts", "/node/hosts")),
     )
     rule = ImageRule(image="hook", command="python hook.py", environment={"LEVEL": "debug"})
     given = build_program_config(config, rule, {"PATH": "/bin", "CONFIG": "none"}, "/work")
     assert given.command == ("python", "hook.py", "--cert=/node/volume/tls.crt", "-v")
     assert (given.args, given.working_dir) == ((), "/work")
-    assert dict(given.envs) == {"PATH": "/bin", "CONFIG": "/node/volume/config", "LEVEL": "debug"}
+    assert dict(given.envs) == {
+        "HOME": "/run/home",
+        "PATH": "/bin",
+        "PYTHONUSERBASE": site.getuserbase(),
+        "CONFIG": "/node/volume/config",
+        "LEVEL": "debug",
+    }
     assert [mount.container_path for mount in given.mounts] == ["/node/volume", "/etc/hosts"]
 
 

@@ -11,9 +11,9 @@ async def test_volumes_are_at_their_mount_paths_unless_they_would_hide_programs(
         'cat /etc/shop/word "$1" >/var/lib/shop/copy; cp /var/lib/shop/copy .; cat copy'
     )
     volumes = [{"name": "words", "configMap": {"name": "words"}}, {"name": "data", "emptyDir": {}}]
-    paths = {"/etc/shop": "words", "/usr/bin": "words", "/var/lib/shop": "data"}
+    paths = {"/etc/shop": "words", "/usr/bin/shop": "words", "/var/lib/shop": "data"}
     pod = build_pod(
-        args=["/usr/bin/word"],
+        args=["/usr/bin/shop/word"],
         volumeMounts=[{"name": name, "mountPath": path} for path, name in paths.items()],
         spec={"volumes": volumes, "restartPolicy": "Never"},
     )
@@ -24,7 +24,7 @@ async def test_volumes_are_at_their_mount_paths_unless_they_would_hide_programs(
     ) as cluster:
         await cluster.client.wait_for("pod/web", "Succeeded", timeout=300)
         assert (await cluster.client.logs("web")).strip() == "haha"
-        await wait_for_message(cluster.client, "web", "a volume at /usr/bin would hide programs")
+        await wait_for_message(cluster.client, "web", "a volume at /usr/bin/shop would hide programs")
     assert not any(map(Path.exists, (tmp_path / "copy", Path("/var/lib/shop"))))
 
 

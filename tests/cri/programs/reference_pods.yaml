@@ -183,4 +183,3 @@ post-start-command:
   sees: [[made]]
   embedded: [[]]
   process: [[made]]
-  event: the command of postStart is not run

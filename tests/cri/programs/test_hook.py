@@ -192,13 +192,12 @@ async def test_a_rewritten_name_is_balanced_and_partitioned_although_a_replica_h
         await run(cluster, f"assert fails(socket.timeout, ask, os.environ['DB_HOST'], {port}, 0.3)", "caller")
 
 
-async def test_a_server_of_the_host_keeps_its_port_and_stays_at_localhost(cluster):
+async def test_a_server_of_the_host_keeps_its_port_and_is_not_at_localhost(cluster):
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         servers = await start_servers(cluster, "moved", port)
         assert await ask_name(await cluster.address("moved", port)) in servers
-        code = f"print(socket.create_connection(('localhost', {port})).getpeername()[1])"
-        assert await run(cluster, code) == str(port)
+        await run(cluster, f"assert fails(ConnectionRefusedError, ask, 'localhost', {port}, 1)")
         await run(cluster, f"assert fails(ConnectionRefusedError, ask, 'client', {port}, 1)")
     assert not await cluster.client.list("events", field_selector="reason=PortInUse")
 
@@ -222,16 +221,6 @@ assert fails(ConnectionRefusedError, socket.create_connection, address)"""
         build_pod("waiter", image="off", command=command, spec={"restartPolicy": "Never"})
     )
     await cluster.client.wait_for("pod/waiter", "Succeeded", timeout=SECONDS)
-
-
-@needs.proc
-async def test_a_script_that_resolves_the_pods_name_is_announced(cluster, tmp_path):
-    script = tmp_path / "init.sh"
-    script.write_text('#!/bin/sh\nfind_ip() { getent hosts "$HOSTNAME"; }\n')
-    script.chmod(0o755)
-    pod = build_pod("script", image="python", command=[str(script)], spec={"restartPolicy": "Never"})
-    await cluster.client.apply(pod)
-    await wait_for_message(cluster.client, "script", "init.sh looks up the pod's own host name")
 
 
 async def test_a_port_that_the_kernel_chose_is_reached_at_the_pods_ip(cluster):
@@ -341,28 +330,11 @@ async def test_a_name_with_the_port_of_its_variable_is_rewritten(cluster):
     assert await run(cluster, code, "proxy") == "web"
 
 
-async def test_a_declared_port_never_leads_to_the_hosts_server_unannounced(cluster):
+async def test_a_declared_port_never_leads_to_the_hosts_server(cluster):
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
         await cluster.client.apply(build_pod("twin", image="python", ports=[{"containerPort": port}]))
         await run(cluster, f"assert fails(ConnectionRefusedError, ask, '127.0.0.1', {port}, 60)", "twin")
-        await wait_for_message(
-            cluster.client, "twin", f"Another program on this machine listens on the port {port}"
-        )
-
-
-async def test_a_server_of_the_host_behind_a_services_variable_is_announced(cluster, ports):
-    port = ports.allocate()
-    await cluster.client.apply(build_service("store", ports=[{"port": port, "targetPort": 8080}]))
-    await cluster.client.apply(build_pod("first", image="off"))
-    ip = await run(cluster, "print(os.environ['STORE_SERVICE_HOST'])", "first")
-    with socket.create_server((ip, port)):
-        await cluster.client.apply(build_pod("second", image="off"))
-        await wait_for_message(cluster.client, "second", f"connects to $STORE_SERVICE_HOST:{port}")
-    assert not any(f"localhost:{port}" in each.message for each in await cluster.client.events("pod/second"))
-    assert not await cluster.client.list(
-        "events", field_selector="reason=OtherServer,involvedObject.name=first"
-    )
 
 
 async def test_a_connection_is_refused_while_a_ready_pod_does_not_listen(cluster):

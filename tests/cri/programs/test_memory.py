@@ -114,7 +114,7 @@ async def test_only_the_process_over_its_limit_is_killed_and_shared_memory_count
         limits = {"limits": {"memory": "100Mi"}}
         return build_pod(name, spec={"restartPolicy": "Never"}, args=[megabytes], resources=limits)
 
-    async with Cluster(programs={"web": [sys.executable, "-c", FORKING]}, fit_machine=True) as cluster:
+    async with Cluster(programs={"web": [sys.executable, "-c", FORKING]}) as cluster:
         client = cluster.client
         await client.create(build("modest", "50"))
         assert 50 << 20 < (await measure_when_ready(cluster, "modest")).memory.working_set_bytes < 100 << 20
@@ -143,7 +143,7 @@ def test_the_checks_of_memory_end_when_no_program_has_a_limit():
 
 
 async def test_a_coroutine_gets_no_memory_limit():
-    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None, fits_machine=True)) as runner:
+    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
         rule, config = ImageRule(image="web", run=idle), ContainerConfig("main", "web", "")
         program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), config, id)
         runner.limit_memory(program, 1 << 40)

@@ -119,7 +119,12 @@ async def test_a_shell_sees_the_same_on_default_and_real_nodes(nodes, project):
 
 
 async def test_a_plain_command_starts_in_a_mount_of_its_rule(nodes, project):
-    rule = {"command": "./main.sh 0", "mounts": {"/kube-app": project}, "working_dir": "/kube-app"}
+    rule = {
+        "command": "./main.sh 0",
+        "mounts": {"/kube-app": project},
+        "working_dir": "/kube-app",
+        "writableMounts": ["/kube-app"],
+    }
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests([]), **nodes) as cluster:
         await cluster.client.wait_for("pod/web", "Succeeded", timeout=SECONDS)
     assert (project / "started").exists()
@@ -133,7 +138,7 @@ async def test_volumes_hide_the_hosts_files_and_no_other_write_vanishes(real_nod
     mounts += [
         {"name": "empty", "mountPath": each} for each in (f"{tmp_path}/cleared", "/dev/shm", "/var/run")
     ]
-    rule = {"hostImage": True, "command": "sleep 600", "directory": tmp_path, "mountOver": ["/dev/shm"]}
+    rule = {"hostImage": True, "command": "sleep 600", "directory": tmp_path}
     async with Cluster(nodes=1, programs={"web": rule}, manifests=build_manifests(mounts)) as cluster:
         assert await run_shell(cluster, "cat locked/a new/a cleared/a") == "oneonefailed"
         script = "rm -f cleared/a; echo x >log; echo y >cleared/b; cat /run/b; echo z >locked/a"
@@ -146,7 +151,7 @@ async def test_volumes_hide_the_hosts_files_and_no_other_write_vanishes(real_nod
     assert files == {"cleared": True, "cleared/a": "host", "locked": True, "locked/a": "host", "log": "x\n"}
 
 
-async def test_a_plain_command_cannot_change_the_hosts_files_at_any_mount_path(real_node, tmp_path):
+async def test_a_plain_command_does_not_start_with_the_hosts_files_at_a_mount_path(real_node, tmp_path):
     sources = {
         "empty": {"emptyDir": {}},
         "given": {"downwardAPI": {}},
@@ -162,28 +167,23 @@ async def test_a_plain_command_cannot_change_the_hosts_files_at_any_mount_path(r
     )
     rule = {"command": "sh clear.sh", "directory": tmp_path}
     async with Cluster(nodes=1, programs={"web": rule}, manifests=pod) as cluster:
-        await cluster.client.wait_for("pod/web", "Failed", timeout=SECONDS)
-        await wait_for_message(cluster.client, "web", "the pod can only read this machine's files")
+        await wait_for_message(cluster.client, "web", "where the volume can't be mounted")
     assert len(list(tmp_path.glob("*/a"))) == 3
 
 
 @pytest.mark.parametrize(
     ("path", "needed"),
     [
-        ("/tmp", "temporary directory"),
-        ("/var/tmp", "temporary directory"),
         ("/usr", "programs and libraries"),
         ("/proc", "programs and libraries"),
         ("{project}", "the program"),
         ("{root}/shell", "the program"),
         ("{root}/work", "working directory"),
-        ("{root}/home", "home directory"),
     ],
 )
-def test_no_volume_hides_what_the_process_needs(path, needed, project, tmp_path, monkeypatch):
-    for name in ("shell", "work", "home", "volume"):
+def test_no_volume_hides_what_the_process_needs(path, needed, project, tmp_path):
+    for name in ("shell", "work", "volume"):
         (tmp_path / name).mkdir()
-    monkeypatch.setenv("HOME", str(tmp_path / "home"))
     (project / "main.sh").write_text(f"#!{tmp_path}/shell/sh\n")
     rule = ImageRule(image="web", host_image=True, command=[project / "main.sh"], directory=tmp_path / "work")
     mount = Mount(path.format(project=project, root=tmp_path), str(tmp_path / "volume"))
@@ -191,7 +191,6 @@ def test_no_volume_hides_what_the_process_needs(path, needed, project, tmp_path,
     message = " ".join(plan.describe_skipped())
     assert plan.prepare_arguments() == []
     assert needed in message
-    assert f"can change this machine's files at {mount.container_path}" in message
 
 
 async def test_a_pod_with_a_volume_below_tmp_writes_to_the_hosts_tmp(real_node):
@@ -255,13 +254,6 @@ async def test_a_volume_is_mounted_in_a_folder_with_more_files_than_descriptors(
     assert (await process.communicate())[0].split() == [b"303", b"outsideoutside"]
 
 
-async def test_a_write_to_a_config_map_names_the_remedy(real_node):
-    manifests = build_manifests(MOUNTS[1:2], command=["touch", "/etc/kube-test/new"])
-    async with Cluster(nodes=1, host_images=["web"], manifests=manifests) as cluster:
-        await wait_for_message(cluster.client, "web", "Write to an emptyDir")
-        assert "mountVolumes: false" in " ".join((await cluster.client.why("pod/web")).split())
-
-
 async def test_without_namespaces_paths_are_rewritten_and_each_volume_is_named(project, monkeypatch):
     monkeypatch.setattr(mount_namespaces, "build_launcher_command", lambda: ["false"])
     rule = {
@@ -275,9 +267,6 @@ async def test_without_namespaces_paths_are_rewritten_and_each_volume_is_named(p
         assert await run_shell(cluster, "cat $WORD b /etc/kube-test/a") == "onetwofailed"
         text = "at /etc/kube-test, /kube-test/a file, /kube-app, because this machine denies mount namespaces"
         await wait_for_message(cluster.client, "web", text)
-        await wait_for_message(
-            cluster.client, "web", "The pod can change this machine's files at /etc/kube-test"
-        )
 
 
 async def test_a_running_process_sees_volumes_that_were_created_again(real_node, tmp_path):

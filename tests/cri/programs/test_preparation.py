@@ -42,7 +42,7 @@ async def run_process(pod, *, name="main", host_image=False, network=None, **con
 
 
 @pytest.mark.parametrize("host_image", [True, False])
-async def test_only_a_host_image_has_its_own_home_and_ports_and_runs_further_commands(host_image):
+async def test_only_a_host_image_has_its_own_ports_and_runs_further_commands(host_image):
     with closing(PortPool()) as pool:
         ports, envs = (("", pool.allocate()),), (("HOME", "own"),)
         program = await run_process(
@@ -64,7 +64,7 @@ async def test_a_used_target_port_is_a_conflict_only_for_a_process_that_may_need
     with socket.create_server(("127.0.0.1", 0)) as server:
         pod.target_ports = frozenset(server.getsockname()[1:])
         await run_process(pod, **container)
-    assert events == [*reasons, "OtherServer"]
+    assert events == reasons
 
 
 @pytest.mark.parametrize(

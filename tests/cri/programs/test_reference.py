@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kube import Client, Cluster
+from kube import Client, Cluster, ImageRule
 from tests.cri.programs import probe
 
 HERE = Path(__file__).parent
@@ -106,7 +106,8 @@ async def test_the_expectations_hold_in_real_containers(real_node, tmp_path):
 
 @pytest.mark.long
 async def test_coroutines_differ_only_where_an_event_or_the_guide_says_so():
-    async with Cluster(manifests=SURROUNDINGS, programs={"probe": probe.run}) as cluster:
+    rule = ImageRule(image="probe", run=probe.run, ignore=["postStart"])
+    async with Cluster(manifests=SURROUNDINGS, programs=[rule]) as cluster:
         assert await observe_all(cluster.client, len(CASES)) == expect("embedded")
         events = await cluster.client.list("events", field_selector="reason=UnsupportedByProgram")
     assert sorted(each.involved_object.name for each in events) == sorted(

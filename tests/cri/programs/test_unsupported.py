@@ -5,11 +5,10 @@ import sys
 import pytest
 
 from kube import Cluster, ImageRule
-from tests.cri.programs.workloads import build_pod, build_service, idle
+from tests.cri.programs.workloads import build_pod, build_service, idle, wait_for_reason
 
-POLICY = (
-    "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {}}}"
-)
+POLICY = """{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny},
+    spec: {podSelector: {}, policyTypes: [Egress]}}"""
 
 
 async def get_event(cluster):
@@ -20,7 +19,7 @@ async def get_event(cluster):
 
 
 async def test_one_event_and_why_name_everything_that_is_missing():
-    pod = build_pod(resources={"limits": {"cpu": "1"}}, livenessProbe={"exec": {"command": ["pg_isready"]}})
+    pod = build_pod(resources={"limits": {"cpu": "1"}})
     pod["spec"]["containers"] += [{"name": "second", "image": "web"}, {"name": "typo", "image": "wbe"}]
     unrelated = POLICY.replace("deny", "other").replace("{}", "{matchLabels: {app: db}}")
     async with Cluster(programs={"web": idle}, manifests=[POLICY, unrelated, pod]) as cluster:
@@ -28,9 +27,8 @@ async def test_one_event_and_why_name_everything_that_is_missing():
         assert event.count == 1
         assert event.message.split("; ") == [
             "in main, resources.limits has no effect",
-            "in main, the command of livenessProbe is not run, and counts as a success",
             "the container typo has no program, and is only simulated",
-            "the NetworkPolicy deny is not enforced",
+            "the NetworkPolicy deny does not restrict connections that leave the cluster",
         ]
         answer = await cluster.client.why("pod/web")
         assert "The container main is a coroutine" in answer
@@ -46,13 +44,13 @@ async def test_why_does_not_call_a_pod_of_coroutines_simulated():
         assert "The pod is simulated" not in await cluster.client.why("pod/web")
 
 
-async def test_the_variables_that_a_host_program_does_not_get_are_named_without_values():
+async def test_the_variables_that_a_command_refuses_are_named_without_values():
     secret = "{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {LD_PRELOAD: hidden, GITHUB_TOKEN: a}}"
     pod = build_pod(envFrom=[{"secretRef": {"name": "s"}}], env=[{"name": "PATH", "value": "/x"}])
     rule = ImageRule(image="web", command=[sys.executable, "-c", "pass"])
     async with Cluster(programs=[rule], manifests=[secret, pod]) as cluster:
-        message = (await get_event(cluster)).message
-    assert message.startswith("in main, LD_PRELOAD, PATH can be set only by the image rule")
+        message = await wait_for_reason(cluster.client, "CreateContainerConfigError")
+    assert message.startswith("the pod sets LD_PRELOAD, PATH, which")
 
 
 async def test_many_services_do_not_open_a_listener_each_for_a_coroutine():

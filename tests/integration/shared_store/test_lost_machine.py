@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from kube import Cluster, ConfigurationError, KubeletConfig, write_kubeconfig
+from kube.cluster.programs import ClusterPrograms
+from tests.cri.programs.workloads import wait_for_message
 from tests.e2e.harness import first_kubectl
 from tests.integration.shared_store.database import Database, build_database, wait_for_missing_files
 
@@ -123,11 +125,17 @@ async def test_pods_wait_until_missing_files_are_moved_back(machine, database, t
             assert await database.count_rows_at_next_start() == 2
 
 
-@pytest.mark.parametrize("directory", [None, "new"])
-async def test_pods_whose_files_were_temporary_start_with_an_event(machine, database, directory):
+async def test_a_pod_gets_no_volume_whose_files_would_be_lost(machine):
+    async with machine(None, manifests=build_database("db")) as cluster:
+        await wait_for_message(cluster.client, "db-0", "pass --data-dir or data_dir too")
+        assert (await cluster.client.get("pod/db-0")).status.phase == "Pending"
+
+
+async def test_pods_whose_files_were_temporary_start_with_an_event(machine, database, monkeypatch):
+    monkeypatch.setattr(ClusterPrograms, "_require_data_dir", lambda _: None)  # as release 0.11.0 allowed
     async with machine(None) as cluster:
         await write_first_rows(cluster, database)
-    async with machine(directory) as cluster:
+    async with machine("new") as cluster:
         for pod in ("db-0", "second-0"):
             assert await database.count_rows_at_next_start() == 1
             assert "starts on an empty volume" in await wait_for_missing_files(cluster, pod)

@@ -10,7 +10,6 @@ from kube import ImageRule
 from kube.api.defaults import get_defaulter
 from kube.api.types.core_v1 import Pod
 from kube.cri.programs.network import PodNetwork
-from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.rules import find_image_rule
 from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from tests.cri.programs.workloads import build_pod, idle
@@ -32,42 +31,26 @@ def mount(source, **options):
     }
 
 
-async def report(fields, *, has_containers=False):
+def report(fields, *, has_containers=False):
     messages = []
     node = SimpleNamespace(record_warning=lambda *event: messages.append(event[-1]))
     programs = SimpleNamespace(
         find_image_rule=partial(find_image_rule, RULES),
-        output=ProgramOutput(),
         network=PodNetwork(),
-        fits_machine=False,
     )
     reporter = UnsupportedFieldReporter(programs, node, has_containers=has_containers)
-    await reporter.report(get_defaulter(Pod)(msgspec.convert(build_pod(**fields), Pod)))
+    reporter.report(get_defaulter(Pod)(msgspec.convert(build_pod(**fields), Pod)))
     return messages
 
 
 @pytest.mark.parametrize(
     ("fields", "message"),
     [
-        ({"command": ["a"]}, "command has no effect"),
-        (
-            {"command": ["a"], "image": "app"},
-            f"command has no effect unless the rule is a host image; {REMEDY}",
-        ),
-        ({"command": ["a"], "image": "plain"}, None),
-        ({"command": ["kube", "program", "a:b"]}, None),
-        ({"env": [{"name": "A"}], "envFrom": [{}], "image": "plain"}, None),
-        ({"env": [{"name": "PATH", "value": "a"}]}, None),
+        ({"tty": True, "image": "app"}, f"tty has no effect; {REMEDY}"),
+        ({"resources": {"limits": {"memory": "1Gi"}}, "image": "app"}, None),
         (
             {"ports": [{"containerPort": 1}, {"containerPort": 2, "hostPort": 2}]},
             "the hostPort 2 is not opened",
-        ),
-        ({"livenessProbe": {"exec": {"command": ["true"]}}}, None),
-        ({"livenessProbe": {"exec": {"command": ["pg_isready"]}}, "image": "host"}, None),
-        ({"livenessProbe": {"tcpSocket": {"port": 1}}}, None),
-        (
-            {"livenessProbe": {"tcpSocket": {"port": 1, "host": "db"}}},
-            "livenessProbe connects to the pod instead of db",
         ),
         (mount({"hostPath": {"path": "/a"}}), "/data is not mounted, because of the type of the volume v"),
         (mount({"hostPath": {"path": "/a"}}) | {"image": "host"}, None),
@@ -79,13 +62,11 @@ async def report(fields, *, has_containers=False):
         (mount({"emptyDir": {"medium": "Memory"}}), ON_DISK),
     ],
 )
-async def test_a_simulated_node_reports_only_what_the_program_does_not_get(fields, message):
-    assert await report(fields) == ([f"in main, {message}"] if message else [])
+def test_a_simulated_node_reports_only_what_the_program_does_not_get(fields, message):
+    assert report(fields) == ([f"in main, {message}"] if message else [])
 
 
-async def test_a_real_node_reports_the_fields_of_a_coroutine_only():
+def test_a_real_node_reports_the_fields_of_a_coroutine_only():
     fields = {"spec": {"hostNetwork": True}, "tty": True}
-    assert await report(fields, has_containers=True) == [
-        "in main, tty has no effect; hostNetwork has no effect"
-    ]
-    assert await report(fields | {"image": "plain"}, has_containers=True) == []
+    assert report(fields, has_containers=True) == ["in main, tty has no effect; hostNetwork has no effect"]
+    assert report(fields | {"image": "plain"}, has_containers=True) == []

@@ -20,8 +20,6 @@ _PYTHON_PATTERN: Final = re.compile(r"(?:python|pypy|py)[\d.]*[tw]?(?:\.exe)?", 
 _ISOLATING_OPTION_PATTERN: Final = re.compile(r"-[bBdOPqsuv]*[EIS]\w*")
 _SHEBANG_PATTERN: Final = re.compile(r"#!(?:/bin/sh\n'''exec')?(.*)")
 """Installers go through the shell if the path of Python is long or has spaces."""
-_OWN_LOOKUP_PATTERN: Final = re.compile(r"\b(?:getent|nslookup|dig|ping) [^\n;|&]{0,80}\$\{?HOSTNAME\b")
-_MAX_SCRIPT_LENGTH: Final = 1 << 16
 
 
 def has_hook(rule: ImageRule) -> bool:
@@ -73,22 +71,6 @@ def describe_unadapted(programs: str) -> str:
     return (
         f"Service names, the pod's own host name and ports in the code or files of {programs} are not adapted to this host, "
         f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
-    )
-
-
-def describe_own_lookup(command: Sequence[str]) -> str:
-    """Returns a warning if a shell script resolves the pod's name. Such a script tends to go on with an empty
-    address, so that a later container fails for no visible reason. The command's first word is a path.
-    """
-    text = " ".join(command)
-    with suppress(OSError), Path(command[0]).open(errors="replace") as file:
-        if file.read(2) == "#!":
-            text += f"\n{file.read(_MAX_SCRIPT_LENGTH)}"
-    if not _OWN_LOOKUP_PATTERN.search(text):
-        return ""
-    return (
-        f"{Path(command[0]).name} looks up the pod's own host name, $HOSTNAME, which this host can't resolve. "
-        "Set HOSTNAME: localhost in the rule's environment, or use --runtime process, which needs Linux."
     )
 
 

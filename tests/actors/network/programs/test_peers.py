@@ -137,9 +137,7 @@ async def test_a_services_host_variable_gets_the_held_port_only_after_the_server
     world.put(service(port))
     client, web = world.start_pod("a"), world.start_pod("web", WEB_IP)
     address = world.network.link_service(client, service(), port)[0], port
-    assert world.network.list_unserved_addresses(client) == {address: "web"}
     assert world.network.reserve_fixed_port(web, port)
-    assert world.network.list_unserved_addresses(client) == {}
 
     await world.serve(web)  # the pod counts as started, but does not listen on the held port yet
     world.put(endpoint_slice(endpoint(WEB_IP), ports=(("", "TCP", port),)))

@@ -1,7 +1,6 @@
 """The command and the variables of each kind of process."""
 
 import os
-import site
 import sys
 from pathlib import Path
 
@@ -38,20 +37,16 @@ def build(fields, source="/host", **container):
 @pytest.mark.parametrize(
     ("fields", "names"),
     [
-        (COMMAND, {"TOKEN"}),
-        (APP, {"TOKEN", "KUBE_PROGRAM_PORT", "KUBE_PROGRAM_IMPORT_PATH", "PYTHONUNBUFFERED"}),
-        (IMAGE, {"BASH_ENV", "KUBE_PROGRAM_PORT", "PYTHONUNBUFFERED"}),
+        (COMMAND, set()),
+        (APP, {"KUBE_PROGRAM_PORT", "KUBE_PROGRAM_IMPORT_PATH", "PYTHONUNBUFFERED"}),
+        (IMAGE, {"KUBE_PROGRAM_PORT", "PYTHONUNBUFFERED"}),
     ],
 )
 def test_each_kind_gets_only_its_variables(monkeypatch, fields, names):
-    for name in ("PYTHONUNBUFFERED", "BASH_ENV"):
-        monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("TOKEN", "of the host")
-    variables = build(fields, envs=(("BASH_ENV", "of the pod"),)).environment
+    variables = build(fields).environment
     assert {
-        each
-        for each in variables
-        if each.startswith("KUBE_PROGRAM") or each in ("TOKEN", "BASH_ENV", "PYTHONUNBUFFERED")
+        each for each in variables if each.startswith("KUBE_PROGRAM") or each in ("TOKEN", "PYTHONUNBUFFERED")
     } == names
 
 
@@ -92,14 +87,9 @@ def test_only_the_variable_of_a_missing_service_delays_a_start():
         check_references(rule, {})
 
 
-@pytest.mark.parametrize(
-    ("venv", "has_user_site", "is_passed_on"), [("", True, True), ("", False, False), ("env", True, False)]
-)
-def test_a_host_image_finds_the_clusters_python_and_its_packages(
-    monkeypatch, venv, has_user_site, is_passed_on
-):
+@pytest.mark.parametrize(("venv", "is_passed_on"), [("", True), ("env", False)])
+def test_a_host_image_finds_the_clusters_python_and_its_packages(monkeypatch, venv, is_passed_on):
     monkeypatch.setattr(sys, "base_prefix", sys.prefix)
-    monkeypatch.setattr(site, "ENABLE_USER_SITE", has_user_site)
     rule = ImageRule(image="web", host_image=True, venv=venv)
     variables = build_base_environment(rule, {"PATH": "other"})
     assert ("PYTHONUSERBASE" in variables, variables.get("VIRTUAL_ENV")) == (is_passed_on, rule.venv or None)
@@ -115,11 +105,6 @@ def test_a_rules_references_are_expanded_and_those_of_a_shell_stay():
 def test_a_commands_virtual_environment_comes_first_in_its_path():
     rule = ImageRule(image="web", command="celery", venv="env")
     assert build_base_environment(rule, {})["PATH"].startswith(rule.venv)
-
-
-def test_a_plain_command_gets_the_hosts_variables_unchanged():
-    added = {"PYTHONIOENCODING": "utf-8"} if os.name == "nt" else {}
-    assert build_base_environment(ImageRule(image="web", **COMMAND), {"A": "b"}) == {"A": "b", **added}
 
 
 def test_a_host_image_starts_in_a_volume_only_on_request():
