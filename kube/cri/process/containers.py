@@ -30,7 +30,7 @@ from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.relay import TCPProxy
-from kube.cri.simulated.exec_commands import interpret_command
+from kube.cri.simulated.exec_commands import interpret_command, parse_command
 
 
 class HostProgramContainerManager(ContainerManager):
@@ -111,9 +111,12 @@ class HostProgramContainerManager(ContainerManager):
         await super().aclose()
 
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # defined by CRI
-        """Interprets a probe or a hook that may not run, as a simulated node does."""
+        """Interprets a simple or ignored probe or hook that may not run, as a simulated node does."""
         config = self.get_container(container_id).record.config
-        if config.image_ref.startswith(host_images.PREFIX) or self._programs.allows_exec(cmd[0]):
+        rule = self._programs.find_image_rule(config.image)
+        may_run = rule is None or rule.host_image or self._programs.allows_exec(cmd[0])
+        is_simple = parse_command(tuple(cmd), (each.container_path for each in config.mounts)) is not None
+        if may_run or not (is_simple or (rule and rule.ignore)):
             return await super().exec_sync(container_id, cmd, timeout)
         mounts = [replace(each, host_path=f"{self._machine.root}{each.host_path}") for each in config.mounts]
         return await interpret_command(

@@ -117,7 +117,7 @@ async def test_pods_run_the_programs_that_the_owner_allows(cluster):
         )
 
     await create("program", "host:///bin/sh", 'args: [-c, "hostname; ps -e | wc -l; touch /made; exit 3"]')
-    await create("image", "example.com/greeter", "command: [any, world]")
+    await create("image", "example.com/greeter", "command: [/bin/echo, world]")
     await create("coroutine", f"python://{__name__}:fail", "args: [a, b]")
     await create("denied", "host:///bin/date")
     await create("unknown", "nginx")
