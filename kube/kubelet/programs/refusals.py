@@ -7,11 +7,21 @@ from typing import Final
 
 from kube.api.types.core_v1 import Container, Lifecycle, LifecycleHandler, PodSpec, Probe
 from kube.cri.programs.processes.rewriting import is_safe_env_var
-from kube.cri.programs.rules import IgnorableField, ImageRule
+from kube.cri.programs.rules import APP_PATTERN, IgnorableField, ImageRule
 from kube.cri.simulated.exec_commands import parse_command
 from kube.kubelet.volumes.files import mount_path
 
 INTERPRETER_PATTERN: Final = re.compile(r"python[\d.]*|(ba)?sh|node|npm|java|ruby|php|uv|celery|alembic")
+_APP_SERVERS: Final = (
+    "daphne",
+    "fastapi",
+    "granian",
+    "gunicorn",
+    "hypercorn",
+    "uvicorn",
+    "uwsgi",
+    "waitress-serve",
+)
 _OWN_HOSTS: Final = ("", "localhost", "127.0.0.1", "::1")
 _HOST_IMAGE: Final = "Set hostImage: true in the rule to run it"
 
@@ -32,7 +42,8 @@ def explain_refusal(
     is_on_real_node = allows_exec is not None
     remedy = _HOST_IMAGE if rule.is_process and not is_virtual else "Remove it"
     gaps: list[_Gap] = []
-    if not runs_commands and _is_command_displaced(spec, container, rule):
+    is_command_honoured = runs_commands or (is_virtual and _serves_app(container, rule))
+    if not is_command_honoured and _is_command_displaced(spec, container, rule):
         gaps.append(("command", f"the rule's program would run in place of the pod's command. {remedy}"))
     paths = [mount_path(each) for each in container.volume_mounts]
     for name, handler in _list_handlers(container).items():
@@ -90,6 +101,14 @@ def _is_init_container(spec: PodSpec, container: Container) -> bool:
     return container.restart_policy != "Always" and any(
         each.name == container.name for each in spec.init_containers
     )
+
+
+def _serves_app(container: Container, rule: ImageRule) -> bool:
+    """Virtual time has no processes, so its own server stands in for the one that the pod starts."""
+    words = container.command[2:] if container.command[1:2] == ("-m",) else container.command
+    if not (rule.app and words) or PurePath(words[0]).name not in _APP_SERVERS:
+        return False
+    return all(each == rule.app for each in (*words, *container.args) if APP_PATTERN.fullmatch(each))
 
 
 def _is_command_displaced(spec: PodSpec, container: Container, rule: ImageRule) -> bool:

@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 import pytest
 
 import kube
+from kube import ImageRule
 from kube.actors import Actor, Restart
 from tests.cluster.harness import on_virtual_time
 from tests.cluster.health.test_cluster_health import build_object, crash, create_cluster, hang
@@ -415,7 +416,10 @@ async def test_a_probe_that_never_ran_is_no_evidence():
         ),
         build_workload(name="c", image="serve-later", container={"readinessProbe": TCP_PROBE}),
     ]
-    async with create_cluster(programs=create_programs(), manifests=manifests) as cluster:
+    programs = [
+        ImageRule(image=name, run=run, ignore=["livenessProbe"]) for name, run in create_programs().items()
+    ]
+    async with create_cluster(programs=programs, manifests=manifests) as cluster:
         await asyncio.sleep(65)
         statuses = [(await find_check(cluster, f"Deployment {name}")).status for name in "abc"]
         assert statuses == ["not checked", "not checked", "healthy"]

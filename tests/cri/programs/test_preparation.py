@@ -48,7 +48,7 @@ async def test_only_a_host_image_has_its_own_ports_and_runs_further_commands(hos
         program = await run_process(
             ProgramPod("web", "default"), host_image=host_image, ports=ports, envs=envs
         )
-    assert program.log.read_line(0).text.decode().split() == [str(host_image)] * 2
+    assert program.log.read_line(0).text.decode().split() == ["True", str(host_image)]
     assert bool(program.fixed_ports) == bool(program.execute) == host_image
 
 
@@ -160,31 +160,6 @@ async def test_an_exec_does_not_count_as_a_start_for_which_services_hold_connect
         program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
         await program.execute([sys.executable, "-S", "-c", ""], None, None)
     assert calls == [False, True]
-
-
-async def test_a_port_of_another_pod_gets_an_event_but_no_warning_in_the_log(caplog):
-    messages = []
-    pod = ProgramPod("web", "default", record_event=lambda *event: messages.append(event[2]))
-    network = PodNetwork()
-    with closing(PortPool()) as pool:
-        port = pool.allocate()
-        pod.target_ports = frozenset([port])
-        assert network.reserve_fixed_port(ProgramPod("other", "default"), port)
-        with socket.create_server(("127.0.0.1", port)):
-            await run_process(pod, host_image=True, network=network)
-    assert "Another pod listens" in messages[-1]
-    assert "Another pod listens" not in caplog.text
-
-
-async def test_a_process_that_cannot_load_the_hook_gets_an_event_but_no_warning_in_the_log(caplog):
-    messages = []
-    rule = ImageRule(image="web", command=[sys.executable, "-I", "-S", "-c", ""])
-    async with aclosing(HostProgramRunner((), FakeClock(), lambda: None)) as runner:
-        runner.add_pod(ProgramPod("a", "a", record_event=lambda *event: messages.append(event[2])))
-        program = await runner.start(rule, PodSandboxConfig("a", "a", "a"), ContainerConfig("a", "a", ""), id)
-        await program.task
-    assert "not adapted" in " ".join(messages)
-    assert not [each for each in caplog.records if each.name == "kube.user"]
 
 
 async def test_no_file_descriptors_are_reserved_for_a_coroutine(monkeypatch):

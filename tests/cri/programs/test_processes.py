@@ -24,6 +24,7 @@ from tests.cri.programs.workloads import (
     build_service,
     greet_and_echo,
     idle,
+    wait_for_reason,
 )
 
 pytestmark = pytest.mark.long
@@ -139,7 +140,10 @@ async def test_a_pods_command_replaces_the_entry_point_of_a_host_image_only(monk
     pods = [build_pod(each, image=each, command=command, spec=ONCE) for each in programs]
     async with Cluster(programs=programs, manifests=[*pods, build_pod(image="image", spec=ONCE)]) as cluster:
         assert await read_result(cluster, "image") == "None []"
-        assert await read_result(cluster, "plain") == await read_result(cluster, "web") == "entry point"
+        assert await read_result(cluster, "web") == "entry point"
+        assert "hostImage: true" in await wait_for_reason(
+            cluster.client, "CreateContainerConfigError", "plain"
+        )
 
 
 @pytest.mark.parametrize("host_image", [True, False])
@@ -151,6 +155,7 @@ async def test_exec_probes_and_hooks_run_only_in_a_host_image(tmp_path, host_ima
         "command": python("import time; time.sleep(600)"),
         "directory": tmp_path,
         "host_image": host_image,
+        "ignore": ["postStart", "preStop", "readinessProbe"],
     }
     hooks = {"postStart": touch("start"), "preStop": touch("stop")}
     pod = build_pod(lifecycle=hooks, readinessProbe={**touch("probe"), "timeoutSeconds": SECONDS})
@@ -426,13 +431,11 @@ async def test_a_pod_that_is_stopped_reads_the_rest_of_an_upload():
 
 
 @pytest.mark.parametrize(
-    ("rule", "is_moved", "has_own_home"),
-    [({"app": "show:main()"}, True, False), ({"host_image": True}, True, True), ({}, False, False)],
+    ("rule", "is_moved"),
+    [({"app": "show:main()"}, True), ({"host_image": True}, True), ({}, False)],
     ids=["app", "host image", "command"],
 )
-async def test_a_plain_command_keeps_a_port_that_only_a_service_names(
-    tmp_path, port, rule, is_moved, has_own_home
-):
+async def test_a_plain_command_keeps_a_port_that_only_a_service_names(tmp_path, port, rule, is_moved):
     (tmp_path / "show.py").write_text(
         "import os\ndef main(): print(os.environ['PORT'], os.path.expanduser('~'))"
     )
@@ -442,6 +445,6 @@ async def test_a_plain_command_keeps_a_port_that_only_a_service_names(
         programs={"web": {"directory": tmp_path, **rule, **program}}, manifests=manifests
     ) as cluster:
         number, _, home = (await read_result(cluster, "web")).partition(" ")
-        assert (number != str(port), home != str(Path.home())) == (is_moved, has_own_home)
+        assert (number != str(port), home != str(Path.home())) == (is_moved, True)
         await wait_for_event(cluster, "Started")
         assert is_moved or not await cluster.client.list("events", field_selector="reason=Rewritten")

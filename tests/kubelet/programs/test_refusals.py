@@ -66,6 +66,19 @@ def test_a_field_is_refused_unless_it_is_honoured_or_the_rule_ignores_it(kind, f
     assert not explain(kind, fields, ignore=refused.replace(",", "").split())
 
 
+@pytest.mark.parametrize(
+    ("command", "is_virtual", "is_refused"),
+    [
+        ("uvicorn a:b", True, False),
+        ("uvicorn other:b", True, True),
+        ("migrate a:b", True, True),
+        ("uvicorn a:b", False, True),
+    ],
+)
+def test_virtual_time_stands_in_for_the_server_of_the_rules_app(command, is_virtual, is_refused):
+    assert bool(explain("app", {"command": command.split()}, is_virtual=is_virtual)) == is_refused
+
+
 def test_a_host_image_runs_no_command_on_virtual_time():
     assert "ignore: [livenessProbe]" in explain("image", {"livenessProbe": UNKNOWN}, is_virtual=True)
 
