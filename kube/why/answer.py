@@ -264,10 +264,8 @@ def _describe_rewriting(evidence: PodEvidence, findings: Sequence[Finding]) -> I
             "Rewritten",
             "NotAdapted",
             "PortInUse",
-            "OtherServer",
             "NotMounted",
             "ReadOnlyDirectory",
-            "DiffersFromContainer",
         ):
             event = evidence.find_last_event(reason, container=container.name)
             if event and not any(each.text.endswith(event.message) for each in findings):
