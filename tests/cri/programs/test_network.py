@@ -162,5 +162,5 @@ async def test_without_a_list_of_listeners_a_port_on_loopback_stays_private(
     monkeypatch.setattr(running, "can_list_listeners", lambda: False)
     program = add_program(pod, "main")
     program.adopt_process_session(1 << 30)
-    await HookSession(network, pod, program, ProgramOutput()).add_port(40000, host, tuple)
+    await HookSession(network, pod, program, ProgramOutput(), tuple).add_port(40000, host)
     assert await program.is_listening(40000) == is_exposed
