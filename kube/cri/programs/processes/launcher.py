@@ -4,7 +4,7 @@ This script mounts the pod's volumes in a new mount namespace, and then execs th
 host: a directory that lacks a mount point is covered with a read-only copy that has one.
 
 Its arguments take four forms. Each MOUNT is a source, a target and a mode, with outer mounts first. The mode is
-``ro`` or ``rw`` for a volume, and ``own`` for the files of a rule.
+``ro`` or ``rw`` for a volume, and ``own-ro`` or ``own-rw`` for the user's files.
 
     run SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
     join PID SCRATCH_DIR WORKING_DIR MOUNT... -- PROGRAM ARGUMENT...
@@ -177,11 +177,38 @@ def _enter_new_mount_namespace() -> None:
     try:
         _call_libc("unshare", _NEW_MOUNTS)
     except PermissionError:
-        _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
-        Path("/proc/self/setgroups").write_text("deny")
-        Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
-        Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
+        if user:
+            _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
+        else:
+            _unshare_with_all_ids()
+        if not Path("/proc/self/uid_map").read_text():
+            Path("/proc/self/uid_map").write_text(f"{user} {user} 1")
+        if not Path("/proc/self/gid_map").read_text():
+            Path("/proc/self/setgroups").write_text("deny")
+            Path("/proc/self/gid_map").write_text(f"{group} {group} 1")
     _mount("none", "/", _RECURSIVE | _SLAVE)
+
+
+def _unshare_with_all_ids() -> None:
+    """Keeps root's rights over other users. Only a process outside of the namespace may map their IDs."""
+    assert sys.platform == "linux"
+    reading, writing = os.pipe()
+    helper = os.fork()
+    if not helper:
+        os.close(writing)
+        os.read(reading, 1)
+        for name in ("uid_map", "gid_map"):
+            with suppress(OSError):  # without CAP_SETUID, root maps only itself
+                ranges = map(str.split, Path("/proc/self", name).read_text().splitlines())
+                lines = (f"{first} {first} {count}\n" for first, _, count in ranges)
+                Path(f"/proc/{os.getppid()}", name).write_text("".join(lines))
+        os._exit(0)
+    try:
+        _call_libc("unshare", _NEW_USER | _NEW_MOUNTS)
+    finally:
+        os.close(writing)
+        os.close(reading)
+        os.waitpid(helper, 0)
 
 
 def _mount_in_new_namespace(scratch: Path, mounts: _Mounts) -> None:
@@ -194,7 +221,7 @@ def _mount_in_new_namespace(scratch: Path, mounts: _Mounts) -> None:
     for parent, targets in group_missing_paths(list(mounts)).items():
         _cover_with_copy(parent, scratch, {each: sources[each] for each in targets})
     for target, (_, mode) in mounts.items():
-        _bind(sources[target], target, is_read_only=mode == "ro")
+        _bind(sources[target], target, is_read_only=mode.endswith("ro"))
         # The node creates mount points in volumes, but not among the user's files.
         inner = [each for each in mounts if is_below(each, target)]
         for parent, targets in group_missing_paths(inner).items():
@@ -292,7 +319,7 @@ def _copy_entries(directory: Path, copy: Path, origin: Path | None) -> None:
                 place.symlink_to(f"{_ORIGINAL_DIR_NAME}/{entry.name}")
                 continue
             create_mount_point(place, source)
-            _bind(source, place)
+            _bind(source, place, is_read_only=entry.is_symlink() and not os.access(directory, os.W_OK))
 
 
 def _bind(source: str | Path, target: Path, *, is_read_only: bool = False) -> None:
@@ -313,7 +340,7 @@ def _remount(pid: str, mounts: _Mounts) -> None:
     current = {source: Path(source).stat() for source, _ in mounts.values()}
     _enter_namespaces_of(pid)
     for target, (source, mode) in mounts.items():
-        if mode == "own" or os.path.samestat(current[source], target.stat()):
+        if mode.startswith("own") or os.path.samestat(current[source], target.stat()):
             continue
         if not os.path.samestat(current[source], Path(source).stat()):
             sys.exit(f"another mount hides {source}")
