@@ -34,7 +34,7 @@ def require_clock_jump_support(
     config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: LoopbackBackend
 ) -> None:
     """Raises RuntimeError if the cluster has a component that does not support clock jumps."""
-    runtimes = config.runtimes() | {node.config.runtime or config.runtime for node in nodes.values()}
+    runtimes = config.runtimes() | {node.config.runtime or config.default_runtime for node in nodes.values()}
     watchers = (watch.call for watch in loopback.interceptor.watches if watch.call.agent is not None)
     joined = sorted({call.user for call in watchers if call.user.startswith(NODE_PREFIX)})
     has_directory = config.data_dir is not None
@@ -43,7 +43,7 @@ def require_clock_jump_support(
         f"{shared}: leave out --store or store=, to use a store in memory": config.store is not None,
         f"{shared}: leave out --etcd-port or etcd_listen=": config.etcd_listen is not None,
         "the next start would find objects from the future: leave out the data directory": has_directory,
-        "real containers keep the host's time: use simulated nodes": bool(runtimes - {RUNTIMES[0]}),
+        "real containers keep the host's time: choose the runtime simulated": bool(runtimes - {RUNTIMES[0]}),
         f"kubelets in other processes would miss their heartbeats: stop {', '.join(joined)}": bool(joined),
     }
     for reason in filter(reasons.get, reasons):

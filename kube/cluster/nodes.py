@@ -110,6 +110,7 @@ class ClusterNodes:
             simulation=self._config.script,
             open_volumes=self.programs.open_volumes if config.programs else None,
             require_programs=config.require_programs,
+            has_automatic_runtime=config.has_automatic_runtime,
             program_records=self._records if obeys_records else None,
         )
         """The services that all nodes share, such as the event broadcaster."""
@@ -273,10 +274,14 @@ class ClusterNodes:
 
     async def create_node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
         """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
-        runtime = config.runtime or self._config.runtime
+        runtime = config.runtime or self._config.default_runtime
+        is_automatic = self._config.has_automatic_runtime and not config.runtime
+        if self._config.fit_machine and (is_automatic or runtime == RUNTIMES[0]):
+            config = self._fit_to_machine(config)
         if runtime == RUNTIMES[0]:
-            return shared.create_node(self._fit_to_machine(config) if self._config.fit_machine else config)
-        return await self._ensure_container_node_factory().create_node(config, shared, runtime, self._system)
+            return shared.create_node(config)
+        factory = self._ensure_container_node_factory()
+        return await factory.create_node(config, shared, runtime, self._system, is_automatic=is_automatic)
 
     def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
         from kube.cri.programs.capacity import divide_machine  # noqa: PLC0415  # lazy import: few clusters need it
@@ -502,9 +507,9 @@ def describe_container_runtime(
     """Returns the value of ``Cluster.runtime``. ``choices`` maps the runtime name ``auto`` to the runtime
     that was chosen for it and the reason for that choice.
     """
-    nodes = Counter(config.runtime or cluster.runtime for config in configs)
+    nodes = Counter(config.runtime or cluster.default_runtime for config in configs)
     names, reasons = zip(
-        *[choices.get(name, (name, "")) for name in nodes or (cluster.runtime,)], strict=True
+        *[choices.get(name, (name, "")) for name in nodes or (cluster.default_runtime,)], strict=True
     )
     if len(nodes) > 1:
         names = tuple(f"{count} {name}" for name, count in zip(names, nodes.values(), strict=True))

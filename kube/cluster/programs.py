@@ -16,13 +16,12 @@ from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import service_account_user
 from kube.base.logging import USER, Advice, get_logger
 from kube.cluster.api import ClusterApiServer
-from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cluster.config import ClusterConfig
 from kube.cluster.pod_backend import PodBackend
 from kube.cluster.volume_files import forget_volume_use, record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.network import Address, PodNetwork, check_address
-from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
 from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.programs.volumes import open_provisioned_volumes
@@ -69,8 +68,6 @@ class ClusterPrograms:
             rules = self._config.image_rules
             local = LocalNodes(nodes, self.real_nodes, partial(has_rule, rules))
             network = LoopbackServiceNetwork(self._system, self._api.reader, local, lambda: self._api.url)
-            if RUNTIMES[0] in self._config.runtimes() and (message := describe_unadapted_rules(rules)):
-                get_logger(USER).warning(message)
             if rules:  # adding a fault can't wait for the lists of pods and nodes
                 network.ensure_watching()
         self._api.loopback.interceptor.pod_traffic = network.faults

@@ -12,7 +12,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
-from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cluster.config import ClusterConfig
 from kube.cluster.names import EMBEDDED_KEY, ClusterNameError, Facts, reserve_cluster_name
 from kube.dashboard.interface import RunningCluster
 from kube.etcd.client.config import Etcd3Config
@@ -52,11 +52,6 @@ def describe_cluster(cluster: _Cluster, name: str, kubeconfig_path: Path) -> Fac
     }
     if config.host_images or any(rule.host_image for rule in config.image_rules):
         facts["hasHostImages"] = True
-    if config.image_rules and RUNTIMES[0] in config.runtimes():
-        from kube.cri.programs.processes.hook_setup import describe_unadapted_rules  # noqa: PLC0415  # lazy import: most clusters run no programs
-
-        if message := describe_unadapted_rules(config.image_rules):
-            facts["notAdapted"] = message
     if cluster.published:
         facts["published"] = cluster.published
     return facts

@@ -60,6 +60,8 @@ class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Rules that select images for which containers use the host's files instead of a pulled image. Only the
     ``oci`` and ``process`` runtimes support this.
     """
+    is_automatic: bool = False
+    """Whether the rules have chosen the runtime, and not the user."""
     endpoint: str = ""
     """The socket of an already running container runtime, such as ``unix:///run/containerd/containerd.sock``."""
     lasting: bool = False

@@ -1,8 +1,8 @@
 """Lists the available node runtimes and selects the best one that works on this host."""
 
 import asyncio
-import platform
-from collections.abc import Awaitable, Callable
+import sys
+from collections.abc import Awaitable, Callable, Iterable
 from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -12,8 +12,12 @@ from kube.base.extras import build_pip_install_command
 from kube.cri.host import cgroups, programs
 from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, suggest_running_as_root
+from kube.cri.host.user_namespace import check_subordinate_ids
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
+from kube.cri.programs.isolation import WITHOUT_ISOLATION, needs_container
+from kube.cri.programs.references import RUNTIME as PROCESS
+from kube.cri.programs.rules import ImageRule
 
 SIMULATED: Final = "simulated"
 AUTO: Final = "auto"
@@ -26,13 +30,13 @@ _MODULES: Final = {
 described in ``kube.cri.node_runtime``.
 """
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
-_IS_LINUX: Final = platform.system() == "Linux"
+_IS_LINUX: Final = sys.platform == "linux"
 _TEST_CONTAINER_TIMEOUT_SECONDS: Final = 120.0
 _NO_ROOT: Final = "auto uses real containers only for root, because rootless containers have no limits"
 
 
 class RuntimeChoice(NamedTuple):
-    """A selected runtime. ``reason`` explains the choice made by ``auto``, and is empty if the user named the
+    """A selected runtime. ``reason`` explains an automatic choice, and is empty if the user named the
     runtime.
     """
 
@@ -63,6 +67,18 @@ async def choose_runtime(name: str, folder: Path | None = None) -> RuntimeChoice
     if not works:
         raise RuntimeUnavailableError(f"the runtime {name} does not work here: {finding}")
     return RuntimeChoice(name)
+
+
+async def choose_runtime_for_rules(rules: Iterable[ImageRule], folder: Path | None = None) -> RuntimeChoice:
+    """Returns ``process`` after testing that it works. Raises RuntimeUnavailableError."""
+    images = ", ".join(dict.fromkeys(rule.image for rule in rules if needs_container(rule)))
+    works, finding = await check_runtime(PROCESS, folder)
+    if not works:
+        raise RuntimeUnavailableError(
+            f"the programs of {images} need containers, which don't work here: {finding}\n"
+            f"Alternatively, {WITHOUT_ISOLATION}."
+        )
+    return RuntimeChoice(PROCESS, f"to isolate the programs of {images}")
 
 
 async def choose_best_runtime(verdict_on: Callable[[str], Awaitable[RuntimeCheckResult]]) -> RuntimeChoice:
@@ -109,6 +125,8 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
         cgroups.require_cgroup_controllers()
     elif name == "containerd":
         raise UnsupportedHostError(suggest_running_as_root("containerd needs root", name))
+    elif name == "oci" and (finding := check_subordinate_ids()):  # the files of images have many owners
+        raise UnsupportedHostError(finding)
     try:
         module = import_module(_MODULES[name])
     except ImportError as error:

@@ -62,7 +62,7 @@ class NodeNetworkAccess:
             "--target",
             str(self._machine.pid),
             "--net",
-            *["--user"] * (not self._machine.is_root),
+            *self._machine.enter_user_options,
         ]
         return [*enter, "unshare", "--mount", "sh", "-ec", _RESOLVER_SCRIPT, str(folder)]
 

@@ -109,7 +109,8 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def has_real_nodes(self) -> bool:
-        options = {name: self.cluster[name] for name in ("nodes", "runtime") if name in self.cluster}
+        names = ("nodes", "runtime", "programs", "host_images")
+        options = {name: self.cluster[name] for name in names if name in self.cluster}
         return ClusterConfig(**options).runtimes() != {"simulated"}
 
     @property

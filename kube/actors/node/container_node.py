@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 from zlib import crc32
 
 from msgspec.structs import replace
@@ -33,8 +33,15 @@ from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.observed import instrument_service
 from kube.cri.programs.directories import VOLUMES_DIR_NAME
 from kube.cri.programs.references import RUNTIME as PROCESS
-from kube.cri.runtimes import SIMULATED, RuntimeChoice, choose_runtime, create_node_runtime
-from kube.kubelet.config import KubeletConfig, parse_generated_node_number
+from kube.cri.runtimes import (
+    SIMULATED,
+    RuntimeChoice,
+    choose_runtime,
+    choose_runtime_for_rules,
+    create_node_runtime,
+)
+from kube.cri.simulated.images import SimulatedImages
+from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig, parse_generated_node_number
 from kube.kubelet.containers.container_prober import ContainerProber
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.node.container_manager import ContainerManager
@@ -45,7 +52,9 @@ from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.pods.table import PodWorkerTable
 from kube.kubelet.runtimes.output_follower import follow_container
 from kube.kubelet.runtimes.real import RealContainerRuntimeHelper
+from kube.kubelet.runtimes.stand_ins import StandInRuntimeHelper
 from kube.kubelet.server.host import RealNodeKubeletServer
+from kube.kubelet.simulated.guest_pods import GuestNodeState, GuestRuntime
 from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager
@@ -57,6 +66,7 @@ from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
 
 if TYPE_CHECKING:
     from kube.cri.machine import NodeLinuxNamespaces
+    from kube.cri.oci.runtime import OciRuntime
     from kube.cri.programs.rules import ImageRule
     from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
@@ -102,8 +112,8 @@ class ContainerNodeFactory:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
-        rules = () if programs is None else programs.rules
-        self._host_images = (*(rule for rule in rules if rule.host_image), *host_images)
+        self._rules = () if programs is None else programs.rules
+        self._host_images = (*(rule for rule in self._rules if rule.host_image), *host_images)
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []
@@ -115,13 +125,25 @@ class ContainerNodeFactory:
         """Maps each requested runtime name, such as ``auto``, to the runtime that was chosen."""
 
     async def create_node(
-        self, config: KubeletConfig, shared: SimulatedNodes, runtime: str, system: ActorSystem
+        self,
+        config: KubeletConfig,
+        shared: SimulatedNodes,
+        runtime: str,
+        system: ActorSystem,
+        *,
+        is_automatic: bool = False,
     ) -> KubeletNode:
         """Starts a node's runtime and returns the node. ``shared`` holds the services common to all nodes.
         Raises RuntimeUnavailableError, RuntimeServiceError or OSError.
+
+        ``is_automatic`` means that the rules have chosen the runtime. The node then differs from a simulated
+        one as little as possible: it has the same capacity and volumes, and simulates the pods without a rule.
         """
         if runtime not in self.choices:
-            self.choices[runtime] = await choose_runtime(runtime, self._folder.kept)
+            if is_automatic:
+                self.choices[runtime] = await choose_runtime_for_rules(self._rules, self._folder.kept)
+            else:
+                self.choices[runtime] = await choose_runtime(runtime, self._folder.kept)
         name = self.choices[runtime].name
         if name == SIMULATED:
             return shared.create_node(config)
@@ -129,6 +151,9 @@ class ContainerNodeFactory:
         network = await self._network.start(self._folder.ensure_node_dir("network"))
         self._router = network.router
         volumes = self._ensure_provisioned_volumes(network.router, shared.client.transport)
+        if is_automatic:
+            volumes.has_every_volume = True
+            config = replace(config, capacity={**DEFAULT_CAPACITY, **config.capacity})
         machine = create_node_runtime(
             name,
             NodeRuntimeOptions(
@@ -143,6 +168,7 @@ class ContainerNodeFactory:
                 lasting=self._is_lasting,
                 programs=self._programs,
                 host_images=self._host_images,
+                is_automatic=is_automatic,
             ),
         )
         self._machines.append(machine)
@@ -161,6 +187,7 @@ class ContainerNodeFactory:
             root,
             self._proxy,
             volumes=volumes,
+            has_guests=is_automatic and not shared.require_programs,
         )
         await node.start_networking(system, self._network.families, (network.addresses[0], API_PORT))
         if machine.node_ip:
@@ -219,7 +246,7 @@ class ContainerNode(KubeletNode):
     directory for its files.
     """
 
-    __slots__ = ("_api", "_policies", "_proxy", "_proxy_ref", "_root", "_volumes", "machine")
+    __slots__ = ("_api", "_has_guests", "_policies", "_proxy", "_proxy_ref", "_root", "_volumes", "machine")
 
     def __init__(
         self,
@@ -230,8 +257,10 @@ class ContainerNode(KubeletNode):
         proxy: Transport | None,
         *,
         volumes: ProvisionedVolumes | None = None,
+        has_guests: bool = False,
     ) -> None:
         super().__init__(config, nodes)
+        self._has_guests = has_guests
         self.machine = machine
         self._root = root
         self._volumes = volumes
@@ -329,7 +358,7 @@ class ContainerNode(KubeletNode):
         )
         programs = self.nodes.programs if machine.runtime.name == PROCESS else None
         helper = partial(
-            RealContainerRuntimeHelper,
+            RealContainerRuntimeHelper if programs is None else StandInRuntimeHelper,
             manager,
             volumes,
             hooks,
@@ -340,7 +369,12 @@ class ContainerNode(KubeletNode):
             if self.nodes.programs is None
             else partial(follow_container, self.nodes.programs, machine),
         )
-        state = self._create_node_state(system, client, services, helper, first_range=first_range)
+        script = self.nodes.simulation if self._has_guests else None
+        state = self._create_node_state(
+            system, client, services, helper, first_range=first_range, scripts=script
+        )
+        if self._has_guests:
+            state.guest = self._create_guest_state(system, state)
         disks = PodDiskStats(manager, volumes.get_volume_path)
         stats = RealNodeStatsHandler(
             state,
@@ -352,7 +386,18 @@ class ContainerNode(KubeletNode):
         )
         return state, RealNodeKubeletServer(state, workers, machine.streams, stats, self._root / "logs")
 
+    def _create_guest_state(self, system: ActorSystem, state: NodeState) -> GuestNodeState:
+        nodes, clock = self.nodes, system.clock
+        assert nodes.programs is not None
+        get_pools = cast("OciRuntime", self.machine.runtime).get_address_pools
+        runtime = GuestRuntime(clock, system.timers.call_later, nodes.chance, get_pools)
+        rules = () if nodes.simulation is None else nodes.simulation.images_for_node(self.config.node_name)
+        images = SimulatedImages(clock, nodes.chance, rules)
+        return GuestNodeState(state, runtime, images, nodes.programs.has_rule)
+
     async def kill(self) -> None:
+        if self.state is not None and self.state.guest is not None:
+            cast("GuestRuntime", self.state.guest.runtime).simulate_power_loss()
         if self._api is not None:
             await self._api.aclose()
         for ref in (self._policies, self._proxy_ref):

@@ -87,7 +87,9 @@ class NodeFailureInjector:
         if node is None:
             raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
         if not isinstance(node, SimulatedNode):
-            raise TypeError(f"{name} has real containers, and only simulated nodes can fail on request")
+            raise TypeError(
+                f"{name} has real containers, and only simulated nodes can fail on request: use kill_node, or choose the runtime simulated"
+            )
         return node
 
     async def _apply_active_failures(self, node: SimulatedNode) -> None:

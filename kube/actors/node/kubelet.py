@@ -101,7 +101,8 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         self._heartbeat = NodeHeartbeat(state, self._client, self, rng, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
-        state.runtime.listen(self._on_container_event)
+        for runtime in state.runtimes:
+            runtime.listen(self._on_container_event)
         state.helper.start(self)
         if state.config.static_pod_path:
             self._ensure_static_pod_manager().start()
@@ -116,7 +117,8 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         self._stream.start()
 
     def on_stop(self) -> None:
-        self._state.runtime.listen(None)
+        for runtime in self._state.runtimes:
+            runtime.listen(None)
         self._state.objects.close()
         self._state.pre_stop_hooks.on_kubelet_stop()
         if self._heartbeat is not None:
@@ -201,12 +203,12 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
 
     async def _remove_orphaned_sandboxes(self) -> None:
         """Remove the containers of pods that were deleted while the kubelet did not run."""
-        runtime = self._state.runtime
         try:
-            for uid, sandbox_id in (await runtime.list_pod_sandboxes()).items():
-                if uid not in self._workers:
-                    await runtime.stop_pod_sandbox(sandbox_id)
-                    await runtime.remove_pod_sandbox(sandbox_id)
+            for runtime in self._state.runtimes:
+                for uid, sandbox_id in (await runtime.list_pod_sandboxes()).items():
+                    if uid not in self._workers:
+                        await runtime.stop_pod_sandbox(sandbox_id)
+                        await runtime.remove_pod_sandbox(sandbox_id)
         except RuntimeServiceError as error:
             self.log.warning("deleted pods could not be cleaned up", error=str(error))
             self.call_later(RETRY.cap, lambda: self.start(self._remove_orphaned_sandboxes(), "clean up"))
@@ -222,13 +224,11 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
     async def _find_inconsistencies(self, pods: Iterable[Pod] | None) -> list[str]:
         """Lists the differences between the kubelet's state and ``pods``, which defaults to its cached pods."""
         assert self._stream is not None
-        sandboxes = await self._state.runtime.list_pod_sandboxes()
+        sandboxes = {uid for each in self._state.runtimes for uid in await each.list_pod_sandboxes()}
         known = self._stream.lister.list() if pods is None else pods
         static = () if self._static is None else self._static.uids
         return list(
-            comparer.describe_pod_state_mismatches(
-                self._state, self._workers, sandboxes.keys(), known, static
-            )
+            comparer.describe_pod_state_mismatches(self._state, self._workers, sandboxes, known, static)
         )
 
     # Static pods
@@ -241,9 +241,11 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         return self._static
 
     def _new_worker(self, pod: Pod, manager: StatusManager) -> PodWorker:
+        guest = self._state.guest
+        state = guest if guest is not None and guest.accepts(pod) else self._state
         if (tracer := self.context.system.causes.tracer) is None:
-            return PodWorker(pod, self._state, manager, self)
-        return traced_pods.TracedPodWorker(tracer, pod, self._state, manager, self)
+            return PodWorker(pod, state, manager, self)
+        return traced_pods.TracedPodWorker(tracer, pod, state, manager, self)
 
     def run_static_pod(self, pod: Pod, manager: StatusManager) -> None:
         worker = self._workers[pod.metadata.uid] = self._new_worker(pod, manager)

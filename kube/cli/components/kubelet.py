@@ -40,7 +40,7 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
     node_name: str,
     node_ip: str,
     port: int | None,
-    runtime: str,
+    runtime: str | None,
     plain_http: tuple[str, ...],
     registry_mirrors: dict[str, list[str]],
     programs: tuple[str, ...],
@@ -55,7 +55,7 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
 
     async def start(system: ActorSystem, transport: HTTPTransport, stack: AsyncExitStack, say: Say) -> None:
         config = KubeletConfig(
-            node_name=node_name, node_ip=node_ip, runtime=runtime, static_pod_path=pod_manifest_path
+            node_name=node_name, node_ip=node_ip, runtime=runtime or "", static_pod_path=pod_manifest_path
         )
         folder = None if data_dir is None else lock_node_directory(data_dir, node_name, stack)
         await start_node(

@@ -27,6 +27,8 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 from kube.cluster.ownership import node_owner
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
+from kube.cri.programs.isolation import needs_container
+from kube.cri.programs.references import RUNTIME as PROCESS
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
@@ -63,6 +65,9 @@ async def start_node(
     """
     client, rng = TypedClient(transport), system.rng
     name, owner = config.node_name, node_owner.describe_owner(folder)
+    is_automatic = not config.runtime and any(map(needs_container, rules))
+    if is_automatic:
+        config = replace(config, runtime=PROCESS)
     await _take_over_node(client, config, system.clock, folder)
     if folder is not None and (rules or config.runtime not in ("", SIMULATED)):
         with suppress(ApiError):
@@ -105,6 +110,7 @@ async def start_node(
             folder=folder,
             lasting=lasting,
             registries=registries,
+            is_automatic=is_automatic,
         )
     await node.start(system)
     system.components.spawn(partial(node_owner.OwnerWatcher, client, name, owner), name=f"owner-{name}")

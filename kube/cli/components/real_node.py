@@ -49,6 +49,7 @@ async def create_real_node(
     folder: Path | None,
     lasting: bool = False,
     registries: RegistrySettings | None = None,
+    is_automatic: bool = False,
 ) -> KubeletNode:
     """Creates a node that runs real containers. Raises CommandError.
 
@@ -98,7 +99,11 @@ async def create_real_node(
     stack.push_async_callback(nodes.aclose)
     try:
         return await nodes.create_node(
-            replace(config, external_ip=config.node_ip), shared, config.runtime, system
+            replace(config, external_ip=config.node_ip),
+            shared,
+            config.runtime,
+            system,
+            is_automatic=is_automatic,
         )
     except (RuntimeServiceError, RuntimeUnavailableError, OSError) as error:
         raise CommandError(str(error)) from None

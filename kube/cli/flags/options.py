@@ -45,12 +45,11 @@ port_option: Final = click.option(
 )
 runtime_option: Final = click.option(
     "--runtime",
-    default="simulated",
-    show_default=True,
     type=click.Choice(RUNTIMES),
     metavar="NAME",
     help="What runs the containers: simulated, process, oci or containerd. auto picks the best one that "
-    "works here. Nodes that are not simulated are called real nodes, and need Linux.",
+    "works here. Nodes that are not simulated are called real nodes, and need Linux.  [default: simulated, "
+    "or process if a program is a host image or a command that isn't Python]",
 )
 
 

@@ -65,7 +65,7 @@ def join(  # noqa: PLR0917  # click passes the options as keyword arguments
     node_name: str | None,
     node_ip: str | None,
     port: int | None,
-    runtime: str,
+    runtime: str | None,
     plain_http: tuple[str, ...],
     registry_mirrors: dict[str, list[str]],
     programs: tuple[str, ...],
@@ -92,7 +92,14 @@ def join(  # noqa: PLR0917  # click passes the options as keyword arguments
         raise CommandError(f"--token: {error}") from None
     folder = (data_dir or FOLDER / name).expanduser()
     wanted = JoinOptions(
-        with_default_port(server), parsed, name, node_ip, port, folder, runtime, keep_containers
+        with_default_port(server),
+        parsed,
+        name,
+        node_ip,
+        port,
+        folder,
+        runtime or "simulated",
+        keep_containers,
     )
     wanted = wanted._replace(
         rules=load_image_rules(programs, programs_file),

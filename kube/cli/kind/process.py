@@ -58,7 +58,7 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
         "kubeconfig": str(path),
         "nodes": len(cluster.nodes),
         "store": "memory",
-        "runtime": cluster.config.runtime,
+        "runtime": cluster.config.default_runtime,
         "published": cluster.published,
         "pid": os.getpid(),
         "nodeNames": list(cluster.nodes),

@@ -23,8 +23,6 @@ from kube.cli.kind.fields import Fields, decode_value, flatten, format_value
 from kube.cli.kind.kubeadm import patch_node_config
 from kube.cluster.config import default_node_config
 from kube.cri.network.node_network import NODE_CIDRS
-from kube.cri.programs.processes.hook_setup import describe_unadapted_rules
-from kube.cri.programs.rule_syntax import parse_host_images
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.simulated.cluster_script import ClusterScript
 
@@ -86,10 +84,6 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
         fields.report_rest()
     file = None if options.programs_file is None else pathlib.Path(options.programs_file)
     rules = load_image_rules(options.programs, file)
-    if options.is_simulated and (
-        message := describe_unadapted_rules((*rules, *parse_host_images(options.host_images)))
-    ):
-        warn([message])
     if options.simulation_file is not None:
         settings["simulation"] = read_simulation(pathlib.Path(options.simulation_file))
     return settings | {

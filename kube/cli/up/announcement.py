@@ -30,8 +30,6 @@ def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bo
             click.echo(f"Service {service} is at {address}")
         if images := facts.get("imagesWithoutRule"):
             click.echo(f"These images have no rule in --programs, so they run nothing: {', '.join(images)}")
-        if detached and "notAdapted" in facts:  # otherwise, the cluster's log has shown it
-            click.echo(facts["notAdapted"])
         if facts.get("hasHostImages"):
             click.echo("With host images, anyone who can create a pod can run any program on this machine.")
         if sys.platform == "win32":  # its shells don't expand ~ for other programs

@@ -16,7 +16,7 @@ from kube.sdk.sources import ManifestItem
 async def describe_application(cluster: Cluster, items: Sequence[ManifestItem]) -> Facts:
     """Opens a local address for each TCP port of the manifests' Services, and names the images that run nothing."""
     config, facts = cluster.config, {}
-    if config.runtimes() == {RUNTIMES[0]}:
+    if config.runtimes() == {RUNTIMES[0]} or config.has_automatic_runtime:
         images = {image for each in items for image in _iter_images(each.tree)}
         facts["imagesWithoutRule"] = sorted(each for each in images if not has_rule(config.image_rules, each))
         if not config.programs:

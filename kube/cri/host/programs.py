@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Sequence
 from typing import Final
 
-from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, with_sudo
+from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, with_sudo
 
 OCI_RUNTIME_PROGRAMS: Final = "crun or runc"
 STATIC_BUSYBOX: Final = "a static busybox"
@@ -13,11 +13,10 @@ CNI_PLUGINS: Final = "the CNI plugins"
 _SBIN_DIRS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 """Directories with ``nft`` and ``tc``, which are not on the PATH of ordinary users."""
 _NODE_PROGRAMS: Final = ("unshare", "nsenter", "setsid", "mount", "ip")
-_ROOTLESS_PROGRAMS: Final = ("newuidmap", "newgidmap")
 _INSTALLERS: Final = ("apt-get", "dnf")
 _PACKAGES: Final = {
     **dict.fromkeys(("unshare", "nsenter", "setsid"), ("util-linux", "util-linux")),
-    **dict.fromkeys(_ROOTLESS_PROGRAMS, ("uidmap", "shadow-utils")),
+    "newuidmap": ("uidmap", "shadow-utils"),
     "mount": ("mount", "util-linux"),
     "ip": ("iproute2", "iproute"),
     "nft": ("nftables", "nftables"),
@@ -47,10 +46,7 @@ def require_host_executables(lacking: Sequence[str]) -> None:
 
     ``lacking`` names programs that the caller already knows to be missing.
     """
-    if names := [
-        *lacking,
-        *find_missing_programs(*_NODE_PROGRAMS, *(() if is_root() else _ROOTLESS_PROGRAMS)),
-    ]:
+    if names := [*lacking, *find_missing_programs(*_NODE_PROGRAMS)]:
         raise UnsupportedHostError(
             suggest_package_install(
                 f"this host lacks {', '.join(names)}", *names, *find_missing_programs("nft")

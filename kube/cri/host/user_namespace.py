@@ -1,16 +1,20 @@
 """Support for the user namespace of rootless containers.
 
-In that namespace, the current user is root. All other UIDs come from the user's range in /etc/subuid.
+In that namespace, the current user is root. All other UIDs come from the user's range in /etc/subuid. Without
+such a range, the namespace has no other users.
 """
 
-import getpass
+import os
+import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from kube.cri.host.finding import HostCheckResult, is_root, suggest_running_as_root
 from kube.cri.host.programs import find_missing_programs, suggest_package_install
 
-UNSHARE_USER_OPTIONS: Final = ("--user", "--map-root-user", "--map-auto")
+ONE_USER_OPTIONS: Final = ("--user", "--map-root-user")
+UNSHARE_USER_OPTIONS: Final = (*ONE_USER_OPTIONS, "--map-auto")
 """The ``unshare`` options that create the rootless user namespace."""
 _SETTINGS: Final = Path("/proc/sys")
 _USERNS_SYSCTLS: Final = (
@@ -39,10 +43,8 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
-    if find_missing_programs("newuidmap"):
-        return suggest_package_install(
-            f"{message} (users other than root need the program newuidmap)", "newuidmap"
-        )
+    if "newuidmap" in message and find_missing_programs("newuidmap"):
+        return _suggest_newuidmap(message)
     for name, forbidding, allowing in _USERNS_SYSCTLS:
         if _read_file_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
             text = f"{message} ({name} is {forbidding}, which denies user namespaces to ordinary users)"
@@ -50,21 +52,40 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
             return HostCheckResult(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    return _check_subordinate_ids() or suggest_running_as_root(
+    finding = None if "Operation not permitted" in message else check_subordinate_ids()
+    return finding or suggest_running_as_root(
         f"{message} (this host does not let you create a user namespace)"
     )
 
 
-def _check_subordinate_ids() -> HostCheckResult | None:
-    """Returns a finding if the user has no subordinate IDs, otherwise None."""
-    try:
-        user = getpass.getuser()
-    except (KeyError, OSError):
+def _suggest_newuidmap(text: str) -> HostCheckResult:
+    return suggest_package_install(f"{text} (users other than root need the program newuidmap)", "newuidmap")
+
+
+def _get_uid() -> int:
+    return 0 if sys.platform == "win32" else os.geteuid()
+
+
+def _find_user_name() -> str:
+    """Like newuidmap, ignores $USER and $LOGNAME."""
+    if sys.platform != "win32":
+        import pwd  # noqa: PLC0415  # Windows lacks it
+
+        with suppress(KeyError):
+            return pwd.getpwuid(_get_uid()).pw_name
+    return ""
+
+
+def check_subordinate_ids() -> HostCheckResult | None:
+    """Returns why this ordinary user's containers can have no other users than root, or None if they can."""
+    if not (user := _find_user_name()):
         return suggest_running_as_root("your user is not in /etc/passwd")
+    if find_missing_programs("newuidmap"):
+        return _suggest_newuidmap("your subordinate IDs can't be used")
     tables = [
         [line.split(":") for line in _read_file_words(file) if line.count(":") == 2] for file in _SUBID_FILES
     ]
-    if all(any(row[0] == user for row in table) for table in tables):
+    if all(any(row[0] in (user, str(_get_uid())) for row in table) for table in tables):
         return None
     ends = [int(row[1]) + int(row[2]) for table in tables for row in table if (row[1] + row[2]).isdecimal()]
     first = max((_FIRST_SUBORDINATE_ID, *ends))

@@ -57,6 +57,9 @@ class PodNetwork:
         self._cidrs, self._pools = cidrs, pools
         self._gateways = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
 
+    def get_address_pools(self) -> tuple[AddressPool, ...]:
+        return self._pools
+
     async def get_sandbox_ips(self, sandbox_id: str) -> tuple[str, ...]:
         """Returns a sandbox's IPs, or an empty tuple if it is not attached."""
         await self._ensure_initialized()

@@ -6,7 +6,7 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.images.image_root import ImageRoot
-from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus
+from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files, specifications
@@ -55,6 +55,10 @@ class BundleWriter:
         root = self._machine.to_host_path(self._folder.resolve() / container_id / "rootfs")
         passwd, group = (image_files.read_text(root, path) for path in ("/etc/passwd", "/etc/group"))
         user = resolve_container_user(context, image.config.user, passwd, group)
+        if (finding := self._machine.lacks_other_users) and (user.uid or user.gid):
+            raise RuntimeServiceError(
+                f"the container can't run as the user {user.uid}:{user.gid}, because {finding}"
+            )
         namespaces = dict(self._shared.iter_shared_namespace_paths(sandbox_id, pod))
         if context.namespace_options.pid is NamespaceMode.TARGET:
             namespaces["pid"] = f"/proc/{target_pid}/ns/pid"
@@ -74,6 +78,7 @@ class BundleWriter:
             seccomp=resolve_seccomp_profile(context, platform.machine(), capabilities),
             apparmor=apparmor_profile(context),
             is_unified=is_cgroup_v2(),
+            has_other_users=not self._machine.lacks_other_users,
         )
         spec = build_runtime_spec(config, image.config, user, place)
         link = self._folder / container_id / specifications.CONFIG

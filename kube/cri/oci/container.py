@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
@@ -45,7 +45,8 @@ class Container:
         self._tasks = tasks
         self._on_exit = on_exit
         self._watch: ConmonExitWatcher | None = None
-        self._has_stop_signal = False
+        self.has_stop_signal = False
+        self._is_terminated = False
         self.exited = asyncio.Event()
         if self.state is ContainerState.EXITED:
             self.exited.set()
@@ -86,6 +87,8 @@ class Container:
             code, at = int(file.read_text()), file.stat().st_mtime
         except (OSError, ValueError):
             return False
+        if self._is_terminated and code == KILLED_EXIT_CODE:
+            code = TERMINATED_EXIT_CODE
         is_oom = bool(cgroup) and cgroups.count_oom_kills(cgroup) > 0
         self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", at=at)
         return True
@@ -103,14 +106,19 @@ class Container:
         RuntimeServiceError if it can't be killed.
         """
         if seconds > 0:
-            if not self._has_stop_signal:  # many programs take a second one as an order to abort
+            if not self.has_stop_signal:  # many programs take a second one as an order to abort
                 await self.engine.kill(self.id, self.record.stop_signal)
-                self._has_stop_signal = True
+                self.has_stop_signal = True
             if await self._wait_for_exit(seconds):
                 return
         await self.kill()
         if not await self._wait_for_exit(_KILL_SECONDS):
             raise RuntimeServiceError(f'failed to kill container "{self.id}": context deadline exceeded')
+
+    async def terminate(self) -> None:
+        """Ends the container as SIGTERM ends a process without a handler."""
+        self._is_terminated = True
+        await self.stop(0)
 
     async def _wait_for_exit(self, seconds: float) -> bool:
         try:

@@ -154,6 +154,7 @@ async def _run_test_container(
         capabilities=compute_container_capabilities(config, capabilities),
         lowest_oom_score=lowest_oom_score,
         is_unified=is_cgroup_v2(),
+        has_other_users=not machine.lacks_other_users,
     )
     spec = msgspec.json.encode(build_runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place))
     bundle, ended = machine.folder, asyncio.Event()

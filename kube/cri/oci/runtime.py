@@ -97,6 +97,7 @@ class OciRuntime:
         self.exec_sync = containers.exec_sync
         self._stats = StatsReader(machine, bundles, clock)
         self.set_pod_cidr = network.set_pod_cidr
+        self.get_address_pools = network.get_address_pools
 
     @property
     def handlers(self) -> tuple[RuntimeHandler, ...]:

@@ -64,6 +64,8 @@ class OciSpecNodeInputs(msgspec.Struct, frozen=True, kw_only=True):
     apparmor: str = ""
     is_unified: bool = False
     """Whether the node has cgroup v2."""
+    has_other_users: bool = True
+    """Whether the node's user namespace has other users and groups than root."""
 
 
 def build_runtime_spec(
@@ -75,6 +77,7 @@ def build_runtime_spec(
     """Builds the container's ``config.json``. Raises RuntimeServiceError."""
     context = config.linux.security_context
     mounts = tuple(_build_oci_mounts(config, place))
+    groups = user.supplemental_groups if place.has_other_users else ()
     linux: dict[str, Any] = {
         "namespaces": list(_build_namespaces(config, place)),
         "resources": {
@@ -105,7 +108,7 @@ def build_runtime_spec(
         "mounts": mounts,
         "process": {
             "terminal": config.tty,
-            "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.supplemental_groups)},
+            "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(groups)},
             "args": _build_args(config, image),
             "env": _build_env(config, image, place.hostname),
             "cwd": config.working_dir or image.working_dir or "/",
@@ -225,6 +228,8 @@ def _build_oci_mounts(config: ContainerConfig, place: OciSpecNodeInputs) -> Iter
         if path == "/sys/fs/cgroup" and not place.cgroup:
             continue
         words = ["rw" if word == "ro" and is_privileged else word for word in options.split()]
+        if "gid=5" in words and not place.has_other_users:
+            words.remove("gid=5")
         yield {"destination": path, "type": kind, "source": source, "options": words}
     for path, mount in sorted(own.items(), key=lambda item: item[0].count("/")):
         access = "rro" if mount.recursive_read_only else "ro"

@@ -34,7 +34,8 @@ class HostProgramImageService:
         raise RuntimeServiceError(
             f'failed to resolve reference "{spec.image}": this node runs programs of its host, and has none for the image. '
             f"Name one with kube up --program '{spec.image}=COMMAND', or let the host stand in for the image with "
-            f"--program '{spec.image}=host-image'. Cluster has programs="
+            f"--program '{spec.image}=host-image'. Cluster has programs=. "
+            "Only --runtime simulated can simulate a container beside a program"
         )
 
     async def list_images(self) -> tuple[Image, ...]:

@@ -7,6 +7,7 @@ from kube.cri.oci import node as oci
 from kube.cri.oci.host_images import HostImageService, MountableImageService
 from kube.cri.process.containers import HostProgramContainerManager
 from kube.cri.process.images import HostProgramImageService
+from kube.cri.process.termination import TerminatingContainerManager
 from kube.cri.programs.references import RUNTIME
 from kube.cri.programs.runner import HostProgramRunner
 
@@ -18,4 +19,5 @@ def make(options: NodeRuntimeOptions) -> NodeRuntime:
     images: MountableImageService = HostProgramImageService(programs, options.clock)
     if options.host_images:
         images = HostImageService((*programs.rules, *options.host_images), images)
-    return oci.OciNode(options, images, RUNTIME, partial(HostProgramContainerManager, programs))
+    containers = TerminatingContainerManager if options.is_automatic else HostProgramContainerManager
+    return oci.OciNode(options, images, RUNTIME, partial(containers, programs))

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
@@ -23,6 +23,9 @@ from kube.kubelet.node.renewal_pause import RenewalSkipper
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
+
+if TYPE_CHECKING:
+    from kube.kubelet.simulated.guest_pods import GuestNodeState
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
@@ -116,8 +119,14 @@ class NodeState:
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
+        self.guest: GuestNodeState | None = None
+        """Set if this node has real containers, but simulates the pods that have no program."""
         # The caller must pass ``helper`` if containers need files on disk.
         self.helper = RuntimeHelper(runtime, images, self.script, clock) if helper is None else helper(self)
+
+    @property
+    def runtimes(self) -> tuple[RuntimeService, ...]:
+        return (self.runtime,) if self.guest is None else (self.runtime, self.guest.runtime)
 
     def on_kubelet_start(self, objects: PodDependencyWatcher) -> None:
         """Resets the resource accounting when a kubelet starts."""
@@ -188,7 +197,8 @@ class NodeState:
         if not pod_cidr or not self.network_error:
             return False
         try:
-            self.runtime.set_pod_cidr(pod_cidr)
+            for runtime in self.runtimes:
+                runtime.set_pod_cidr(pod_cidr)
         except RuntimeServiceError as error:
             self.network_error = str(error)
             return False

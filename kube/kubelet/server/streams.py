@@ -64,7 +64,7 @@ class KubeletServer:
             raise bad_request(f"pod {quote(name)} does not exist")
         container_id = container_id_for_logs(pod, container, previous=options.previous)
         try:
-            log = self._streaming.container_log(_strip_scheme(container_id))
+            log = self._get_streaming(namespace, name).container_log(_strip_scheme(container_id))
         except RuntimeServiceError:
             status = _find_container_status(pod, container)
             if status is not None and status.state.waiting is not None and not options.previous:
@@ -75,14 +75,14 @@ class KubeletServer:
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:
         """Returns a function that runs the command on a client's terminal. Raises LookupError."""
         container_id = self._running_container_id(namespace, name, container)
-        return lambda terminal: self._streaming.exec(container_id, command, terminal)
+        return lambda terminal: self._get_streaming(namespace, name).exec(container_id, command, terminal)
 
     def attach(self, namespace: str, name: str, container: str) -> Run:
         """Returns a function that attaches a client's terminal to the container's main process. Raises LookupError."""
         container_id = self._running_container_id(namespace, name, container)
 
         async def run(terminal: Terminal) -> int:
-            await self._streaming.attach(container_id, terminal)
+            await self._get_streaming(namespace, name).attach(container_id, terminal)
             return 0
 
         return run
@@ -116,13 +116,21 @@ class KubeletServer:
         self, namespace: str, name: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
-        return await self._streaming.connect(self._get_pod_uid(namespace, name), port)
+        return await self._get_streaming(namespace, name).connect(self._get_pod_uid(namespace, name), port)
 
     async def resolve_pod_port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         """Returns the address at which this host can reach a pod's port. Raises RuntimeServiceError if
         nothing is listening.
         """
-        return await self._streaming.port_address(self._get_pod_uid(namespace, name), port)
+        return await self._get_streaming(namespace, name).port_address(
+            self._get_pod_uid(namespace, name), port
+        )
+
+    def _get_streaming(self, namespace: str, name: str) -> StreamingService:
+        guest = self._node.guest
+        if guest is not None and (pod := self._pods.find(namespace, name)) is not None and guest.accepts(pod):
+            return guest.streams
+        return self._streaming
 
     def _get_pod_uid(self, namespace: str, name: str) -> str:
         """Returns the pod's UID. Raises RuntimeServiceError if the pod does not exist."""

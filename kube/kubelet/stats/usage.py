@@ -69,7 +69,9 @@ class UsageCollector:
     async def collect_pods(self, pods: Iterable[Pod]) -> tuple[tuple[Pod, PodSandboxStats], ...]:
         """Returns the usage of those ``pods`` that are running. Raises RuntimeServiceError or OSError."""
         node = self._node
-        found = {each.uid: each for each in await node.runtime.list_pod_sandbox_stats()}
+        found = {
+            each.uid: each for runtime in node.runtimes for each in await runtime.list_pod_sandbox_stats()
+        }
         self._forget_removed_containers(found.values())
         now = node.clock.now()
         running = [(pod, found[pod.metadata.uid]) for pod in pods if pod.metadata.uid in found]

@@ -37,6 +37,8 @@ class ProvisionedVolumes:
         forget_use: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self.is_lasting = is_lasting
+        self.has_every_volume = False
+        """Whether real nodes also keep the other PersistentVolumes here, as simulated nodes do."""
         self.folder = folder
         self._remove = remove
         self._former = former

@@ -110,7 +110,7 @@ class ListenerFaults:
 
     def _find_obstacle(self, fault: TrafficFault, flows: Iterable[Flow], pods: Iterable[Peer]) -> str:
         if self._nodes.real.running_node_ips():
-            return "the traffic of real nodes does not pass this process. Use the default nodes, or a NetworkPolicy"
+            return "the traffic of real nodes does not pass this process. Choose the runtime simulated, or use a NetworkPolicy"
         for pod in pods:
             is_remote = pod.node in self._view.nodes and pod.node not in self._nodes.names
             if is_remote and fault.first.contains(pod):

@@ -81,8 +81,9 @@ async def resolve_pvc(
         raise ValueError(f"PVC {namespace}/{claim_name} is not bound")
     volume = await client.get(PersistentVolume, claim.spec.volume_name)
     spec, read_only = volume.spec, set(claim.spec.access_modes) == {"ReadOnlyMany"}
-    if provisioned is not None and (name := provisioned_directory_name(volume)):
-        if (former := provisioned.find_legacy_directory(name)) is not None:
+    name = provisioned_directory_name(volume)
+    if provisioned is not None and (name or (provisioned.has_every_volume and spec.volume_mode != "Block")):
+        if name and (former := provisioned.find_legacy_directory(name)) is not None:
             # Pods can write to a directory from an older release only if fsGroup is applied.
             return ResolvedVolume(former, read_only, is_managed=True)
         directory, warning = await open_volume_directory(client, provisioned, claim, volume, pod_name)
