@@ -95,7 +95,7 @@ async def measure(folder: str, rounds: int) -> list[list[float]]:
     # With -E, the driver has no hook, which it would pass on to both sides.
     command = [sys.executable, "-E", "driver.py", str(rounds)]
     programs = {"web": serve, "driver": {"host_image": True, "directory": folder}}
-    async with Cluster(nodes=1, programs=programs, manifests=MANIFESTS) as cluster:
+    async with Cluster(nodes=1, runtime="simulated", programs=programs, manifests=MANIFESTS) as cluster:
         await cluster.client.wait_for("pod/web")
         await cluster.client.apply(f"{DRIVER_POD}    command: {json.dumps(command)}")
         await cluster.client.wait_for("pod/driver", "Succeeded", timeout=600)

@@ -39,7 +39,9 @@ async def time_pod(cluster: Cluster, count: int) -> float:
 
 async def measure(rounds: int) -> list[float]:
     """Returns the seconds without and with the volumes."""
-    async with Cluster(nodes=1, programs={"shell": "host-image"}, manifests=_CONFIG_MAP) as cluster:
+    async with Cluster(
+        nodes=1, runtime="simulated", programs={"shell": "host-image"}, manifests=_CONFIG_MAP
+    ) as cluster:
         pairs = [(await time_pod(cluster, 0), await time_pod(cluster, 10)) for _ in range(rounds)]
     return [statistics.median(each) for each in zip(*pairs, strict=True)]
 

@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from kube.actors.node.fake_nodes import FakeNodeManager
     from kube.actors.node.kubelet_api import KubeletApi
     from kube.cluster.programs import ClusterPrograms
+    from kube.cri.runtimes import RuntimeChoice
 
 T = TypeVar("T", bound=HasMetadata)
 _RECORD_RETRY_SECONDS: Final = 1.0
@@ -87,6 +88,7 @@ class ClusterNodes:
         self._store = store
         self._programs: ClusterPrograms | None = None
         self._containers: ContainerNodeFactory | None = None
+        self._choices: dict[str, RuntimeChoice] = {}
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
         self._killed: dict[str, KubeletNode] = {}
@@ -278,10 +280,20 @@ class ClusterNodes:
         is_automatic = self._config.has_automatic_runtime and not config.runtime
         if self._config.fit_machine and (is_automatic or runtime == RUNTIMES[0]):
             config = self._fit_to_machine(config)
-        if runtime == RUNTIMES[0]:
+        if runtime != RUNTIMES[0] and runtime not in self._choices:
+            self._choices[runtime] = await self._choose_runtime(runtime, is_automatic=is_automatic)
+        if runtime == RUNTIMES[0] or self._choices[runtime].name == RUNTIMES[0]:
             return shared.create_node(config)
-        factory = self._ensure_container_node_factory()
+        factory = self._ensure_container_node_factory()  # only Linux can import it, so the choice comes first
+        factory.choices |= self._choices
         return await factory.create_node(config, shared, runtime, self._system, is_automatic=is_automatic)
+
+    async def _choose_runtime(self, name: str, *, is_automatic: bool) -> "RuntimeChoice":
+        from kube.cri import runtimes  # noqa: PLC0415  # lazy import: most clusters are simulated
+
+        if is_automatic:
+            return await runtimes.choose_runtime_for_rules(self._config.image_rules, self._config.nodes_dir)
+        return await runtimes.choose_runtime(name, self._config.nodes_dir)
 
     def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
         from kube.cri.programs.capacity import divide_machine  # noqa: PLC0415  # lazy import: few clusters need it
@@ -459,9 +471,7 @@ class ClusterNodes:
 
     @property
     def runtime(self) -> tuple[str, str]:
-        return describe_container_runtime(
-            self._config, self.configs, {} if self._containers is None else self._containers.choices
-        )
+        return describe_container_runtime(self._config, self.configs, self._choices)
 
     async def stop_failure_injection(self) -> None:
         """Stops failure injection and the simulated cloud. Call this before stopping the actors, or nodes
@@ -504,7 +514,7 @@ async def list_with_retry(client: TypedClient, kind: type[T]) -> Sequence[T]:
 def describe_container_runtime(
     cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
 ) -> tuple[str, str]:
-    """Returns the value of ``Cluster.runtime``. ``choices`` maps the runtime name ``auto`` to the runtime
+    """Returns the value of ``Cluster.runtime``. ``choices`` maps a name such as ``auto`` to the runtime
     that was chosen for it and the reason for that choice.
     """
     nodes = Counter(config.runtime or cluster.default_runtime for config in configs)

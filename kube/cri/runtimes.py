@@ -74,6 +74,7 @@ async def choose_runtime_for_rules(rules: Iterable[ImageRule], folder: Path | No
     images = ", ".join(dict.fromkeys(rule.image for rule in rules if needs_container(rule)))
     works, finding = await check_runtime(PROCESS, folder)
     if not works:
+        finding = finding._replace(command=finding.command.removesuffix(" --runtime oci"))
         raise RuntimeUnavailableError(
             f"the programs of {images} need containers, which don't work here: {finding}\n"
             f"Alternatively, {WITHOUT_ISOLATION}."

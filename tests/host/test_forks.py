@@ -94,7 +94,7 @@ import asyncio, os, sys, kube
 async def main():
     pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": pod}
-    async with kube.Cluster(programs={"a": "host-image sleep 600"}, manifests=manifest) as cluster:
+    async with kube.Cluster(runtime="simulated", programs={"a": "host-image sleep 600"}, manifests=manifest) as cluster:
         await cluster.client.wait_for("pod/a")
         if not (child := os.fork()):
             exec(sys.argv[1])

@@ -148,7 +148,9 @@ def test_a_stop_takes_as_long_as_the_slowest_pod_which_can_still_use_the_cluster
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has no SIGTERM handlers")
 async def test_a_host_program_gets_sigterm_when_the_cluster_stops(tmp_path):
     script = 'cd "$0"; trap ": > stopped; kill \\$!; exit" TERM; sleep 600 & : > started; wait'
-    async with Cluster(programs=[ImageRule(image="task", command=["sh", "-c", script, tmp_path])]) as cluster:
+    async with Cluster(
+        runtime="simulated", programs=[ImageRule(image="task", command=["sh", "-c", script, tmp_path])]
+    ) as cluster:
         await cluster.client.apply(build_pod("task"))
         await until((tmp_path / "started").exists, pause=0.01)
         await cluster.client.wait_for("pod", "task", "Running")

@@ -179,7 +179,7 @@ for _ in range(2):
 
 
 async def test_large_streams_reach_a_slow_reader_even_after_their_process_has_exited():
-    async with Cluster(host_images=["web"], manifests=build_service()) as cluster:
+    async with Cluster(runtime="simulated", host_images=["web"], manifests=build_service()) as cluster:
         client = cluster.client
         variables = [{"name": "PORT", "value": "8080"}]
         script = f"python -c '{ECHO_TWICE}'; head -c {SIZE} /dev/zero"

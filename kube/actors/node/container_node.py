@@ -37,7 +37,6 @@ from kube.cri.runtimes import (
     SIMULATED,
     RuntimeChoice,
     choose_runtime,
-    choose_runtime_for_rules,
     create_node_runtime,
 )
 from kube.cri.simulated.images import SimulatedImages
@@ -112,8 +111,8 @@ class ContainerNodeFactory:
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
-        self._rules = () if programs is None else programs.rules
-        self._host_images = (*(rule for rule in self._rules if rule.host_image), *host_images)
+        rules = () if programs is None else programs.rules
+        self._host_images = (*(rule for rule in rules if rule.host_image), *host_images)
         self._proxy = proxy
         self._make_api = make_api
         self._machines: list[NodeRuntime] = []
@@ -140,10 +139,7 @@ class ContainerNodeFactory:
         one as little as possible: it has the same capacity and volumes, and simulates the pods without a rule.
         """
         if runtime not in self.choices:
-            if is_automatic:
-                self.choices[runtime] = await choose_runtime_for_rules(self._rules, self._folder.kept)
-            else:
-                self.choices[runtime] = await choose_runtime(runtime, self._folder.kept)
+            self.choices[runtime] = await choose_runtime(runtime, self._folder.kept)
         name = self.choices[runtime].name
         if name == SIMULATED:
             return shared.create_node(config)
@@ -187,7 +183,7 @@ class ContainerNodeFactory:
             root,
             self._proxy,
             volumes=volumes,
-            has_guests=is_automatic and not shared.require_programs,
+            has_guests=is_automatic,
         )
         await node.start_networking(system, self._network.families, (network.addresses[0], API_PORT))
         if machine.node_ip:
@@ -390,10 +386,11 @@ class ContainerNode(KubeletNode):
         nodes, clock = self.nodes, system.clock
         assert nodes.programs is not None
         get_pools = cast("OciRuntime", self.machine.runtime).get_address_pools
-        runtime = GuestRuntime(clock, system.timers.call_later, nodes.chance, get_pools)
+        runtime = GuestRuntime(clock, system.timers.call_later, nodes.chance, get_pools, nodes.programs.logs)
         rules = () if nodes.simulation is None else nodes.simulation.images_for_node(self.config.node_name)
         images = SimulatedImages(clock, nodes.chance, rules)
-        return GuestNodeState(state, runtime, images, nodes.programs.has_rule)
+        needs_program = (lambda _: True) if nodes.require_programs else nodes.programs.has_rule
+        return GuestNodeState(state, runtime, images, needs_program)
 
     async def kill(self) -> None:
         if self.state is not None and self.state.guest is not None:

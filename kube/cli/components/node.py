@@ -26,12 +26,12 @@ from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 from kube.cluster.ownership import node_owner
+from kube.cri.interface import RuntimeUnavailableError
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
 from kube.cri.programs.isolation import needs_container
-from kube.cri.programs.references import RUNTIME as PROCESS
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
-from kube.cri.runtimes import SIMULATED
+from kube.cri.runtimes import SIMULATED, choose_runtime_for_rules
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
@@ -67,7 +67,10 @@ async def start_node(
     name, owner = config.node_name, node_owner.describe_owner(folder)
     is_automatic = not config.runtime and any(map(needs_container, rules))
     if is_automatic:
-        config = replace(config, runtime=PROCESS)
+        try:
+            config = replace(config, runtime=(await choose_runtime_for_rules(rules, folder)).name)
+        except RuntimeUnavailableError as error:
+            raise CommandError(str(error)) from None
     await _take_over_node(client, config, system.clock, folder)
     if folder is not None and (rules or config.runtime not in ("", SIMULATED)):
         with suppress(ApiError):

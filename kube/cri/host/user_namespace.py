@@ -52,7 +52,8 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
             return HostCheckResult(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    finding = None if "Operation not permitted" in message else check_subordinate_ids()
+    is_denied = message.endswith(("Operation not permitted", "No space left on device"))
+    finding = None if is_denied else check_subordinate_ids()
     return finding or suggest_running_as_root(
         f"{message} (this host does not let you create a user namespace)"
     )
@@ -79,7 +80,7 @@ def _find_user_name() -> str:
 def check_subordinate_ids() -> HostCheckResult | None:
     """Returns why this ordinary user's containers can have no other users than root, or None if they can."""
     if not (user := _find_user_name()):
-        return suggest_running_as_root("your user is not in /etc/passwd")
+        return HostCheckResult("your user is not in /etc/passwd", "Add it there, or run kube as root")
     if find_missing_programs("newuidmap"):
         return _suggest_newuidmap("your subordinate IDs can't be used")
     tables = [

@@ -51,6 +51,7 @@ class StandInRuntimeHelper(RealContainerRuntimeHelper):
 
     async def remove(self, pod: Pod) -> None:
         self._runner.remove_pod(pod.metadata.uid)  # its listeners exist even if no container has started
+        self._runner.logs.remove_pod(pod.metadata.uid)  # it may have run on a simulated node before
         await super().remove(pod)
 
 

@@ -64,7 +64,7 @@ class KubeletServer:
             raise bad_request(f"pod {quote(name)} does not exist")
         container_id = container_id_for_logs(pod, container, previous=options.previous)
         try:
-            log = self._get_streaming(namespace, name).container_log(_strip_scheme(container_id))
+            log = self._get_streaming(container_id).container_log(_strip_scheme(container_id))
         except RuntimeServiceError:
             status = _find_container_status(pod, container)
             if status is not None and status.state.waiting is not None and not options.previous:
@@ -75,14 +75,16 @@ class KubeletServer:
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run:
         """Returns a function that runs the command on a client's terminal. Raises LookupError."""
         container_id = self._running_container_id(namespace, name, container)
-        return lambda terminal: self._get_streaming(namespace, name).exec(container_id, command, terminal)
+        return lambda terminal: self._get_streaming(container_id).exec(
+            _strip_scheme(container_id), command, terminal
+        )
 
     def attach(self, namespace: str, name: str, container: str) -> Run:
         """Returns a function that attaches a client's terminal to the container's main process. Raises LookupError."""
         container_id = self._running_container_id(namespace, name, container)
 
         async def run(terminal: Terminal) -> int:
-            await self._get_streaming(namespace, name).attach(container_id, terminal)
+            await self._get_streaming(container_id).attach(_strip_scheme(container_id), terminal)
             return 0
 
         return run
@@ -116,38 +118,41 @@ class KubeletServer:
         self, namespace: str, name: str, port: int
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
-        return await self._get_streaming(namespace, name).connect(self._get_pod_uid(namespace, name), port)
+        uid, streaming = self._locate_pod(namespace, name)
+        return await streaming.connect(uid, port)
 
     async def resolve_pod_port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         """Returns the address at which this host can reach a pod's port. Raises RuntimeServiceError if
         nothing is listening.
         """
-        return await self._get_streaming(namespace, name).port_address(
-            self._get_pod_uid(namespace, name), port
-        )
+        uid, streaming = self._locate_pod(namespace, name)
+        return await streaming.port_address(uid, port)
 
-    def _get_streaming(self, namespace: str, name: str) -> StreamingService:
+    def _get_streaming(self, container_id: str) -> StreamingService:
         guest = self._node.guest
-        if guest is not None and (pod := self._pods.find(namespace, name)) is not None and guest.accepts(pod):
+        if guest is not None and container_id.startswith(f"{guest.runtime.name}://"):
             return guest.streams
         return self._streaming
 
-    def _get_pod_uid(self, namespace: str, name: str) -> str:
-        """Returns the pod's UID. Raises RuntimeServiceError if the pod does not exist."""
+    def _locate_pod(self, namespace: str, name: str) -> tuple[str, StreamingService]:
+        """Returns the pod's UID and its runtime's streams. Raises RuntimeServiceError if the pod does not exist."""
         pod = self._pods.find(namespace, name)
         if pod is None:
             raise RuntimeServiceError("pod does not exist")
-        return pod.metadata.uid
+        guest = self._node.guest
+        return pod.metadata.uid, guest.streams if guest is not None and guest.accepts(
+            pod
+        ) else self._streaming
 
     def _running_container_id(self, namespace: str, name: str, container: str) -> str:
-        """The id of a running container. Raises LookupError with upstream's message."""
+        """The ID of a running container, with its scheme. Raises LookupError with upstream's message."""
         pod = self._pods.find(namespace, name)
         if pod is None:
             raise LookupError("pod does not exist")
         status = _find_container_status(pod, container)
         if status is None or status.state.running is None:
             raise LookupError(f"container not found ({quote(container)})")
-        return _strip_scheme(status.container_id)
+        return status.container_id
 
 
 def container_id_for_logs(pod: Pod, name: str, *, previous: bool) -> str:

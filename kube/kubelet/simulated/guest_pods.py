@@ -8,16 +8,18 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import ImageService
+from kube.cri.programs.log_store import LogStore
 from kube.cri.simulated.pod import After
 from kube.cri.simulated.probes import SimulatedProbes
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.simulated.streams import SimulatedStreams
+from kube.cri.streaming import ContainerLog
 from kube.kubelet.container import all_containers
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 
 _OWN_ATTRIBUTES: Final = frozenset(
-    {"_has_program", "_node", "helper", "images", "probes", "runtime", "streams"}
+    {"_needs_program", "_node", "helper", "images", "probes", "runtime", "streams"}
 )
 
 
@@ -25,10 +27,20 @@ class GuestRuntime(SimulatedRuntime):
     """Takes its pods' IPs from the pools of the node's real runtime, so that no two pods get the same."""
 
     def __init__(
-        self, clock: Clock, after: After, rng: SeededRandom, get_pools: Callable[[], Sequence[AddressPool]]
+        self,
+        clock: Clock,
+        after: After,
+        rng: SeededRandom,
+        get_pools: Callable[[], Sequence[AddressPool]],
+        logs: LogStore,
     ) -> None:
         super().__init__(clock, after, rng)
         self._get_pools = get_pools
+        self._logs = logs
+
+    def find_program_log(self, container_id: str) -> ContainerLog | None:
+        """A data directory may have the logs of programs that ran on simulated nodes."""
+        return self._logs.open(container_id)
 
     def set_pod_cidr(self, pod_cidr: str) -> None:  # noqa: ARG002  # the real runtime has divided it already
         self._addresses, *others = self._get_pools()
@@ -39,10 +51,14 @@ class GuestNodeState(NodeState):
     """A real node as the workers of its simulated pods see it. Only the runtime's services are its own."""
 
     def __init__(
-        self, node: NodeState, runtime: GuestRuntime, images: ImageService, has_program: Callable[[str], bool]
+        self,
+        node: NodeState,
+        runtime: GuestRuntime,
+        images: ImageService,
+        needs_program: Callable[[str], bool],
     ) -> None:
         self._node = node
-        self._has_program = has_program
+        self._needs_program = needs_program
         self.runtime = runtime
         self.images = images
         self.probes = SimulatedProbes(runtime, node.clock)
@@ -61,10 +77,10 @@ class GuestNodeState(NodeState):
             setattr(self._node, name, value)
 
     def accepts(self, pod: Pod) -> bool:
-        return not any(self._has_program(each.image) for each in all_containers(pod.spec))
+        return not any(self._needs_program(each.image) for each in all_containers(pod.spec))
 
     async def _explain_missing_program(self, image: str) -> str:
-        if self._has_program(image):
+        if self._needs_program(image):
             return f'the pod has started as a simulated one, so it can\'t run the program of "{image}": create the pod again'
         explain = self._node.explain_missing_program
         return "" if explain is None else await explain(image)

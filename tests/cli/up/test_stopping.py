@@ -40,7 +40,18 @@ def has_daemon(folder, name):
 def up(tmp_path):
     def start(*wrapper, output=subprocess.PIPE):
         process = subprocess.Popen(
-            [*wrapper, sys.executable, "-m", "kube", "up", "--port=0", "--host-image=web", "-f", "pods.json"],
+            [
+                *wrapper,
+                sys.executable,
+                "-m",
+                "kube",
+                "up",
+                "--port=0",
+                "--runtime=simulated",
+                "--host-image=web",
+                "-f",
+                "pods.json",
+            ],
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.STDOUT,

@@ -124,7 +124,7 @@ def test_the_doctor_names_the_command_and_auto_takes_what_has_run_a_container(af
 def user(monkeypatch, tmp_path):
     """An ordinary user with newuidmap. The kernel's settings and the ranges of IDs are files in this folder."""
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    monkeypatch.setenv("LOGNAME", "ada")
+    monkeypatch.setattr(user_namespace, "_find_user_name", lambda: "ada")
     monkeypatch.setattr(user_namespace, "find_missing_programs", lambda _: [])
     monkeypatch.setattr(user_namespace, "_SETTINGS", tmp_path)
     monkeypatch.setattr(user_namespace, "_SUBID_FILES", (tmp_path / "subuid", tmp_path / "subgid"))
@@ -157,6 +157,12 @@ def test_a_user_without_subordinate_ids_gets_a_free_range(user):
     (user / "subuid").write_text("bob:100000:65536\n")
     finding = diagnose_userns_error('unshare: no line matching user "ada" in /etc/subuid')
     assert finding.command == "sudo usermod --add-subuids 165536-231071 --add-subgids 165536-231071 ada"
+
+
+@pytest.mark.parametrize("cause", ["Operation not permitted", "No space left on device"])
+def test_a_host_that_denies_namespaces_is_not_advised_to_add_subordinate_ids(user, cause):
+    finding = diagnose_userns_error(f"unshare: unshare failed: {cause}")
+    assert "does not let you create a user namespace" in finding.text
 
 
 def test_the_cgroup_of_a_container_is_refused_while_it_has_processes(tmp_path, monkeypatch):

@@ -211,7 +211,7 @@ def test_an_existing_application_keeps_its_orders_in_a_rollout(runner):
     Path("worker.py").write_text(ORDERS_WORKER)
 
     async def roll_out():
-        async with Cluster(programs={"api": "host-image api:app"}) as cluster:
+        async with Cluster(runtime="simulated", programs={"api": "host-image api:app"}) as cluster:
             client = cluster.client
             for version in ("first", "second"):
                 old = await client.list("pods", label_selector="app=api")

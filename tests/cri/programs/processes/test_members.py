@@ -27,7 +27,7 @@ import asyncio, sys, kube
 async def main():
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
     pod["spec"] = {"containers": [{"name": "a", "image": "web"}]}
-    async with kube.Cluster(programs=[kube.ImageRule(image="web", command=sys.argv[1:])], manifests=pod):
+    async with kube.Cluster(runtime="simulated", programs=[kube.ImageRule(image="web", command=sys.argv[1:])], manifests=pod):
         await asyncio.sleep(600)
 asyncio.run(main())
 """

@@ -20,7 +20,7 @@ from tests.cri.programs.workloads import build_pod
 async def main():
     mounts, volumes = [{"name": "v", "mountPath": sys.argv[1]}], [{"name": "v", "emptyDir": {}}]
     pod = build_pod(command=["sleep", "600"], volumeMounts=mounts, spec={"volumes": volumes})
-    async with kube.Cluster(nodes=1, host_images=["web"], manifests=pod) as cluster:
+    async with kube.Cluster(runtime="simulated", host_images=["web"], manifests=pod) as cluster:
         await cluster.client.wait_for("pod/web", timeout=300)
         print(flush=True)
         await asyncio.sleep(600)

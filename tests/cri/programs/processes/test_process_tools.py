@@ -23,7 +23,7 @@ async def main():
         for name, seconds in (("main", 602), ("side", 603))
     ]
     results = {}
-    async with kube.Cluster(nodes=1, host_images=["web"]) as cluster:
+    async with kube.Cluster(runtime="simulated", host_images=["web"]) as cluster:
         for name in ("own", "shared"):
             spec = {"containers": containers, "automountServiceAccountToken": mounts, "terminationGracePeriodSeconds": 1}
             spec["shareProcessNamespace"] = name == "shared"
