@@ -76,7 +76,9 @@ class Customer:
 
 async def test_no_order_is_lost_in_a_rollout_and_a_partition_from_redis():
     customer = Customer()
-    async with Cluster(programs="programs.yaml", require_programs=True, manifests="k8s") as cluster:
+    async with Cluster(
+        runtime="simulated", programs="programs.yaml", require_programs=True, manifests="k8s"
+    ) as cluster:
         address = "{}:{}".format(*await cluster.address("api", 80))
         async with customer.ordering(address):
             await cluster.client.apply((EXAMPLE / "k8s/orders.yaml").read_text().replace(":1\n", ":2\n"))
@@ -92,11 +94,9 @@ async def test_no_order_is_lost_in_a_rollout_and_a_partition_from_redis():
         assert await customer.list_unshipped(address) == []
 
 
-async def test_the_same_rules_work_on_real_nodes(real_node):
+async def test_the_rules_choose_real_nodes_by_default(real_node):
     customer = Customer()
-    async with Cluster(
-        programs="programs.yaml", manifests="k8s", runtime="process", dns_upstreams=()
-    ) as cluster:
+    async with Cluster(programs="programs.yaml", manifests="k8s", dns_upstreams=()) as cluster:
         address = "{}:{}".format(*await cluster.address("api", 80))
         async with customer.ordering(address):
             pass
@@ -154,7 +154,7 @@ def _other_postgres(monkeypatch):
 async def test_the_rule_for_postgres_prefers_the_installation_in_path():
     variables = [{"name": "POSTGRES_PASSWORD", "value": "secret"}]
     pod = build_pod("db", image="postgres", env=variables, args=["--wrong"], spec={"restartPolicy": "Never"})
-    async with Cluster(programs="programs.yaml", manifests=[pod]) as cluster:
+    async with Cluster(runtime="simulated", programs="programs.yaml", manifests=[pod]) as cluster:
         ended = await cluster.client.wait_for("pod/db", "Failed", timeout=SECONDS)
     assert ended.status.container_statuses[0].state.terminated.exit_code == 42
 
@@ -166,7 +166,7 @@ async def test_redis_with_its_own_command_keeps_out_of_the_users_directory():
     ]
     pods[1]["spec"]["volumes"] = [{"name": "data", "emptyDir": {}}]
     pods[1]["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
-    async with Cluster(programs="programs.yaml", manifests=pods) as cluster:
+    async with Cluster(runtime="simulated", programs="programs.yaml", manifests=pods) as cluster:
         for name in ("without", "with"):
             await cluster.client.wait_for("pod", name, "Succeeded", timeout=SECONDS)
             assert (await cluster.client.logs(name)).strip() != str(EXAMPLE.resolve())

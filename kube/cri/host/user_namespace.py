@@ -5,8 +5,10 @@ such a range, the namespace has no other users.
 """
 
 import os
+import subprocess
 import sys
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -25,6 +27,7 @@ _USERNS_SYSCTLS: Final = (
 )
 """The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows)."""
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
+_OLD_UTIL_LINUX: Final = "users other than root need util-linux 2.38 or later"
 _SUBORDINATE_ID_COUNT: Final = 65536
 _FIRST_SUBORDINATE_ID: Final = 100_000
 
@@ -39,7 +42,7 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
     error line of the failed program. Returns None if the error has another cause.
     """
     if "unshare --help" in message:  # an old ``unshare`` command has rejected the --map-auto flag
-        return suggest_running_as_root("users other than root need util-linux 2.38 or later")
+        return suggest_running_as_root(_OLD_UTIL_LINUX)
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
@@ -63,6 +66,14 @@ def _suggest_newuidmap(text: str) -> HostCheckResult:
     return suggest_package_install(f"{text} (users other than root need the program newuidmap)", "newuidmap")
 
 
+@cache
+def _can_map_ranges() -> bool:
+    try:
+        return b"--map-auto" in subprocess.check_output(("unshare", "--help"))  # noqa: S607  # as the nodes find it
+    except (OSError, subprocess.CalledProcessError):  # the trial container reports that
+        return True
+
+
 def _get_uid() -> int:
     return 0 if sys.platform == "win32" else os.geteuid()
 
@@ -83,6 +94,8 @@ def check_subordinate_ids() -> HostCheckResult | None:
         return HostCheckResult("your user is not in /etc/passwd", "Add it there, or run kube as root")
     if find_missing_programs("newuidmap"):
         return _suggest_newuidmap("your subordinate IDs can't be used")
+    if not _can_map_ranges():
+        return suggest_running_as_root(_OLD_UTIL_LINUX)
     tables = [
         [line.split(":") for line in _read_file_words(file) if line.count(":") == 2] for file in _SUBID_FILES
     ]

@@ -181,7 +181,9 @@ async def test_a_container_that_waits_for_the_host_gets_one_event_for_all_retrie
     monkeypatch.setattr(admission, "count_free_descriptors", lambda: next(free, 1000))
     monkeypatch.setattr("kube.kubelet.pods.container_start.RETRY_SECONDS", 0.01)
     pod = build_pod(spec={"restartPolicy": "Never"})
-    async with Cluster(programs={"web": [sys.executable, "-S", "-c", ""]}, manifests=pod) as cluster:
+    async with Cluster(
+        runtime="simulated", programs={"web": [sys.executable, "-S", "-c", ""]}, manifests=pod
+    ) as cluster:
         async with cluster.client.watch("events", field_selector="reason=Started") as started:
             await anext(started)
         events = await cluster.client.events("pod/web")

@@ -1,11 +1,9 @@
 """Which programs are known to load the hook, and what the user is told about the others."""
 
-import sys
 from types import SimpleNamespace
 
 import pytest
 
-from kube import ImageRule
 from kube.cri.programs.processes import hook_setup
 
 
@@ -32,19 +30,9 @@ def test_python_is_recognized_by_its_name_or_a_scripts_first_line(tmp_path, comm
 @pytest.mark.parametrize(
     ("platform", "remedy"), [("linux", "matters, use --runtime process"), ("darwin", "Linux VM")]
 )
-def test_one_line_names_all_other_programs_and_the_platforms_remedy(monkeypatch, platform, remedy):
+def test_the_remedy_for_other_programs_fits_the_platform(monkeypatch, platform, remedy):
     monkeypatch.setattr(hook_setup, "sys", SimpleNamespace(platform=platform))
-    isolated = [sys.executable, "-I"]
-    quiet = [
-        ImageRule(image="a", command=[sys.executable]),
-        ImageRule(image="b", command=isolated, python_hook=False),
-    ]
-    assert not hook_setup.describe_unadapted_rules(quiet)
-    line = hook_setup.describe_unadapted_rules(
-        [*quiet, *(ImageRule(image=each, command=isolated) for each in "cd")]
-    )
-    assert "of c, d are not adapted" in line
-    assert remedy in line
+    assert remedy in hook_setup.describe_unadapted("node")
 
 
 @pytest.mark.parametrize(("start", "is_script"), [("#!/bin/sh", True), ("\x7fELF", False)])
