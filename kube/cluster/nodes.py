@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from hashlib import sha256
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -438,6 +439,12 @@ class ClusterNodes:
             from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system
+            # With a new number at each start, the stored Nodes would look like those of another host, and get a tunnel.
+            number = (
+                0
+                if config.nodes_dir is None
+                else int.from_bytes(sha256(bytes(config.nodes_dir)).digest()[:3])
+            )
             network = ClusterNetwork(
                 system,
                 self._loopback.admin_transport(),
@@ -445,6 +452,7 @@ class ClusterNodes:
                 service_ip=dns_service_ip(config.service_cluster_ip_range),
                 service_cidr=config.service_cluster_ip_range,
                 upstreams=config.dns_upstreams,
+                number=number,
                 host="" if config.listen is None else get_reachable_host_address(config.listen[0]),
                 cluster_cidr=config.cluster_cidr or default_cluster_cidr(len(self.configs), config.node_mask),
             )

@@ -8,6 +8,7 @@ import pytest
 import pytest_asyncio
 
 from kube import Cluster
+from kube.actors.network.host_routes import HOST
 from kube.cri.host.user_namespace import check_subordinate_ids
 from kube.cri.interface import RuntimeUnavailableError
 from tests.cri.gate import refuse
@@ -207,3 +208,11 @@ async def test_volumes_keep_their_files_when_the_runtime_changes(real_node, tmp_
             assert await run_to_end(cluster.client, pod) == f"{'x' * run}\n" * 2
             assert await cluster.client.logs("run-1") == "x\nx\n"
     assert not (tmp_path / "machine").exists()
+
+
+async def test_a_restart_keeps_the_nodes_host_so_that_no_tunnel_is_opened(real_node, tmp_path):
+    hosts = set()
+    for _ in range(2):
+        async with run_cluster(data_dir=tmp_path, listen=("127.0.0.1", 0)) as cluster:
+            hosts.add(cluster.nodes["node-0"].config.annotations[HOST])
+    assert len(hosts) == 1
