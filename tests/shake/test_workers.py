@@ -116,7 +116,8 @@ CONNECT = """
 
 
 @pytest.mark.usefixtures("real_node")
-def test_an_operator_with_a_webhook_reaches_its_database(tmp_path: Path) -> None:
+@pytest.mark.parametrize("flags", [["--runtime=process"], []], ids=["named", "automatic"])
+def test_an_operator_with_a_webhook_reaches_its_database(tmp_path: Path, flags: list[str]) -> None:
     require_runtime("process")
     installation = f"{test_project.INSTALLATION}---{DATABASE}".replace(
         "\nmetadata: {", "\nmetadata: {namespace: sites, "
@@ -134,7 +135,7 @@ def test_an_operator_with_a_webhook_reaches_its_database(tmp_path: Path) -> None
     )
     with running(
         tmp_path,
-        *(f"--setup={CRD}", "--setup=all.yaml", "--nodes=1", "--runtime=process", "--only=kill:create *"),
+        *(f"--setup={CRD}", "--setup=all.yaml", "--nodes=1", *flags, "--only=kill:create *"),
         f"--test={kubectl} create -f site.yaml && until {kubectl} get cm blog; do sleep 0.5; done",
         f"--program=controller={shlex.join(test_project.OPERATOR)}",
         f"--program=db={shlex.join([sys.executable, '-IS', '-c', server])}",

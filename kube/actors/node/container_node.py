@@ -53,7 +53,7 @@ from kube.kubelet.runtimes.output_follower import follow_container
 from kube.kubelet.runtimes.real import RealContainerRuntimeHelper
 from kube.kubelet.runtimes.stand_ins import StandInRuntimeHelper
 from kube.kubelet.server.host import RealNodeKubeletServer
-from kube.kubelet.simulated.guest_pods import GuestNodeState, GuestRuntime
+from kube.kubelet.node.guest_state import GuestNodeState, GuestRuntime
 from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager

@@ -25,7 +25,7 @@ from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
 
 if TYPE_CHECKING:
-    from kube.kubelet.simulated.guest_pods import GuestNodeState
+    from kube.kubelet.node.guest_state import GuestNodeState
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"

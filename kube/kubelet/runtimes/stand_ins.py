@@ -22,8 +22,9 @@ class StandInRuntimeHelper(RealContainerRuntimeHelper):
     """The helper of the runtime ``process``."""
 
     def __init__(
-        self, *arguments: Any, client: TypedClient, programs: HostProgramRunner, **options: Any
+        self, *arguments: Any, client: TypedClient, programs: HostProgramRunner | None, **options: Any
     ) -> None:
+        assert programs is not None
         super().__init__(*arguments, client=client, programs=programs, **options)
         self._service_client = client
         self._runner = programs
