@@ -203,7 +203,7 @@ async def test_the_flask_application_finds_its_service_and_its_file(tmp_path: Pa
         )
         manifests += [pod, build_service(name, selector={"app": name}, ports=[{"port": port}])]
     programs = parse_rules(rules, str(tmp_path / "programs.yaml"))
-    async with Cluster(nodes=1, programs=programs, manifests=manifests) as cluster:
+    async with Cluster(nodes=1, runtime="simulated", programs=programs, manifests=manifests) as cluster:
         for name in ("redis", "web"):
             await cluster.client.wait_for(
                 "endpoints", name, "jsonpath={.subsets[0].addresses[0].ip}", timeout=READY

@@ -190,7 +190,7 @@ async def kube_up(folder):
         await process.communicate()
 
 
-async def test_no_order_is_lost_when_the_cluster_is_killed(tmp_path):
+async def test_no_order_is_lost_when_the_cluster_is_killed(real_node, tmp_path):
     customer = Customer()
     async with kube_up(tmp_path) as (process, address), customer.ordering(address):
         process.kill()

@@ -43,7 +43,7 @@ async def main():
     (await asyncio.start_server(print, "127.0.0.1", 0)).close()  # uvloop opens descriptors of its own
     own = [socket.socket(), socket.socket()]
     before = list_descriptors()
-    async with kube.Cluster(name="shop", data_dir="data", programs=programs, manifests=manifests) as cluster:
+    async with kube.Cluster(runtime="simulated", name="shop", data_dir="data", programs=programs, manifests=manifests) as cluster:
         async with kube.Client.from_kubeconfig(cluster.kubeconfig()) as client, client.watch("pods"):
             for name in programs:
                 await client.wait_for(f"pod/{name}")

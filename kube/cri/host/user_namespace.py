@@ -46,7 +46,8 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
-    if "newuidmap" in message and find_missing_programs("newuidmap"):
+    is_denied = not is_of_unshare or message.endswith(("Operation not permitted", "No space left on device"))
+    if not is_denied and find_missing_programs("newuidmap"):
         return _suggest_newuidmap(message)
     for name, forbidding, allowing in _USERNS_SYSCTLS:
         if _read_file_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
@@ -55,7 +56,6 @@ def diagnose_userns_error(message: str) -> HostCheckResult | None:
             return HostCheckResult(text, remedy, f"sudo sysctl {name}={allowing}")
     if not is_of_unshare:
         return None
-    is_denied = message.endswith(("Operation not permitted", "No space left on device"))
     finding = None if is_denied else check_subordinate_ids()
     return finding or suggest_running_as_root(
         f"{message} (this host does not let you create a user namespace)"

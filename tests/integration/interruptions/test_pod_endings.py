@@ -102,7 +102,6 @@ class ProcessPod:
 
 def create_process_cluster(**settings):
     return Cluster(
-        runtime="simulated",
         programs={"web": "host-image"},
         controllers=CONTROLLERS,
         scheduler=False,
