@@ -185,7 +185,7 @@ from kube.api.types.core_v1 import Pod
 
 async def main():
     rule = ImageRule(image="shell", command=["sh", "-c"])
-    async with Cluster(programs=[rule], listen=("127.0.0.1", 0)) as cluster:
+    async with Cluster(runtime="simulated", programs=[rule], listen=("127.0.0.1", 0)) as cluster:
         pod = {POD.format(args='["echo $$ $KUBECONFIG > $OUT; sleep 60"]', image="shell", policy="Never")!r}
         await cluster.client.create_from_manifest(pod)
         await asyncio.sleep(600)
