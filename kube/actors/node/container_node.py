@@ -44,6 +44,7 @@ from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig, parse_generated
 from kube.kubelet.containers.container_prober import ContainerProber
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.node.container_manager import ContainerManager
+from kube.kubelet.node.guest_state import GuestNodeState, GuestRuntime
 from kube.kubelet.node.machine_info import add_machine_info
 from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
@@ -53,7 +54,6 @@ from kube.kubelet.runtimes.output_follower import follow_container
 from kube.kubelet.runtimes.real import RealContainerRuntimeHelper
 from kube.kubelet.runtimes.stand_ins import StandInRuntimeHelper
 from kube.kubelet.server.host import RealNodeKubeletServer
-from kube.kubelet.node.guest_state import GuestNodeState, GuestRuntime
 from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager
