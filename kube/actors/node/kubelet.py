@@ -6,7 +6,7 @@ and over HTTP, and with any container runtime (``kube.cri.interface``).
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from kube.actors.informer import ListWatchResultMessage, ListWatchScope, WatchStream
 from kube.actors.runtime.actor import Actor
@@ -242,7 +242,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
 
     def _new_worker(self, pod: Pod, manager: StatusManager) -> PodWorker:
         guest = self._state.guest
-        state = guest if guest is not None and guest.accepts(pod) else self._state
+        state = cast("NodeState", guest) if guest is not None and guest.accepts(pod) else self._state
         if (tracer := self.context.system.causes.tracer) is None:
             return PodWorker(pod, state, manager, self)
         return traced_pods.TracedPodWorker(tracer, pod, state, manager, self)

@@ -25,7 +25,7 @@ from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
 
 if TYPE_CHECKING:
-    from kube.kubelet.node.guest_state import GuestNodeState
+    from kube.cri.streaming import StreamingService
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
@@ -51,6 +51,17 @@ class VolumeAttacher(Protocol):
 class SimulationAnnotationProvider(Protocol):
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
+
+
+class GuestPods(Protocol):
+    """The ``NodeState`` of the simulated pods on a real node."""
+
+    runtime: RuntimeService
+
+    @property
+    def streams(self) -> "StreamingService": ...
+
+    def accepts(self, pod: Pod) -> bool: ...
 
 
 class NodeState:
@@ -119,7 +130,7 @@ class NodeState:
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
-        self.guest: GuestNodeState | None = None
+        self.guest: GuestPods | None = None
         """Set if this node has real containers, but simulates the pods that have no program."""
         # The caller must pass ``helper`` if containers need files on disk.
         self.helper = RuntimeHelper(runtime, images, self.script, clock) if helper is None else helper(self)
