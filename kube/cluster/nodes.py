@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from hashlib import sha256
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from kube.actors.node.fake_nodes import FakeNodeManager
     from kube.actors.node.kubelet_api import KubeletApi
     from kube.cluster.programs import ClusterPrograms
+    from kube.cri.runtimes import RuntimeChoice
 
 T = TypeVar("T", bound=HasMetadata)
 _RECORD_RETRY_SECONDS: Final = 1.0
@@ -87,6 +89,7 @@ class ClusterNodes:
         self._store = store
         self._programs: ClusterPrograms | None = None
         self._containers: ContainerNodeFactory | None = None
+        self._choices: dict[str, RuntimeChoice] = {}
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
         self._killed: dict[str, KubeletNode] = {}
@@ -110,6 +113,7 @@ class ClusterNodes:
             simulation=self._config.script,
             open_volumes=self.programs.open_volumes if config.programs else None,
             require_programs=config.require_programs,
+            has_automatic_runtime=config.has_automatic_runtime,
             program_records=self._records if obeys_records else None,
         )
         """The services that all nodes share, such as the event broadcaster."""
@@ -273,10 +277,24 @@ class ClusterNodes:
 
     async def create_node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
         """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
-        runtime = config.runtime or self._config.runtime
-        if runtime == RUNTIMES[0]:
-            return shared.create_node(self._fit_to_machine(config) if self._config.fit_machine else config)
-        return await self._ensure_container_node_factory().create_node(config, shared, runtime, self._system)
+        runtime = config.runtime or self._config.default_runtime
+        is_automatic = self._config.has_automatic_runtime and not config.runtime
+        if self._config.fit_machine and (is_automatic or runtime == RUNTIMES[0]):
+            config = self._fit_to_machine(config)
+        if runtime != RUNTIMES[0] and runtime not in self._choices:
+            self._choices[runtime] = await self._choose_runtime(runtime, is_automatic=is_automatic)
+        if runtime == RUNTIMES[0] or self._choices[runtime].name == RUNTIMES[0]:
+            return shared.create_node(config)
+        factory = self._ensure_container_node_factory()  # only Linux can import it, so the choice comes first
+        factory.choices |= self._choices
+        return await factory.create_node(config, shared, runtime, self._system, is_automatic=is_automatic)
+
+    async def _choose_runtime(self, name: str, *, is_automatic: bool) -> "RuntimeChoice":
+        from kube.cri import runtimes  # noqa: PLC0415  # lazy import: most clusters are simulated
+
+        if is_automatic:
+            return await runtimes.choose_runtime_for_rules(self._config.image_rules, self._config.nodes_dir)
+        return await runtimes.choose_runtime(name, self._config.nodes_dir)
 
     def _fit_to_machine(self, config: KubeletConfig) -> KubeletConfig:
         from kube.cri.programs.capacity import divide_machine  # noqa: PLC0415  # lazy import: few clusters need it
@@ -421,6 +439,12 @@ class ClusterNodes:
             from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system
+            # With a new number at each start, the stored Nodes would look like those of another host, and get a tunnel.
+            number = (
+                0
+                if config.nodes_dir is None
+                else int.from_bytes(sha256(bytes(config.nodes_dir)).digest()[:3])
+            )
             network = ClusterNetwork(
                 system,
                 self._loopback.admin_transport(),
@@ -428,6 +452,7 @@ class ClusterNodes:
                 service_ip=dns_service_ip(config.service_cluster_ip_range),
                 service_cidr=config.service_cluster_ip_range,
                 upstreams=config.dns_upstreams,
+                number=number,
                 host="" if config.listen is None else get_reachable_host_address(config.listen[0]),
                 cluster_cidr=config.cluster_cidr or default_cluster_cidr(len(self.configs), config.node_mask),
             )
@@ -454,9 +479,7 @@ class ClusterNodes:
 
     @property
     def runtime(self) -> tuple[str, str]:
-        return describe_container_runtime(
-            self._config, self.configs, {} if self._containers is None else self._containers.choices
-        )
+        return describe_container_runtime(self._config, self.configs, self._choices)
 
     async def stop_failure_injection(self) -> None:
         """Stops failure injection and the simulated cloud. Call this before stopping the actors, or nodes
@@ -499,12 +522,12 @@ async def list_with_retry(client: TypedClient, kind: type[T]) -> Sequence[T]:
 def describe_container_runtime(
     cluster: ClusterConfig, configs: Iterable[KubeletConfig], choices: Mapping[str, tuple[str, str]]
 ) -> tuple[str, str]:
-    """Returns the value of ``Cluster.runtime``. ``choices`` maps the runtime name ``auto`` to the runtime
+    """Returns the value of ``Cluster.runtime``. ``choices`` maps a name such as ``auto`` to the runtime
     that was chosen for it and the reason for that choice.
     """
-    nodes = Counter(config.runtime or cluster.runtime for config in configs)
+    nodes = Counter(config.runtime or cluster.default_runtime for config in configs)
     names, reasons = zip(
-        *[choices.get(name, (name, "")) for name in nodes or (cluster.runtime,)], strict=True
+        *[choices.get(name, (name, "")) for name in nodes or (cluster.default_runtime,)], strict=True
     )
     if len(nodes) > 1:
         names = tuple(f"{count} {name}" for name, count in zip(names, nodes.values(), strict=True))

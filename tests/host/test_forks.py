@@ -43,7 +43,7 @@ async def main():
     (await asyncio.start_server(print, "127.0.0.1", 0)).close()  # uvloop opens descriptors of its own
     own = [socket.socket(), socket.socket()]
     before = list_descriptors()
-    async with kube.Cluster(name="shop", data_dir="data", programs=programs, manifests=manifests) as cluster:
+    async with kube.Cluster(runtime="simulated", name="shop", data_dir="data", programs=programs, manifests=manifests) as cluster:
         async with kube.Client.from_kubeconfig(cluster.kubeconfig()) as client, client.watch("pods"):
             for name in programs:
                 await client.wait_for(f"pod/{name}")
@@ -94,7 +94,7 @@ import asyncio, os, sys, kube
 async def main():
     pod = {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}
     manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": pod}
-    async with kube.Cluster(programs={"a": "host-image sleep 600"}, manifests=manifest) as cluster:
+    async with kube.Cluster(runtime="simulated", programs={"a": "host-image sleep 600"}, manifests=manifest) as cluster:
         await cluster.client.wait_for("pod/a")
         if not (child := os.fork()):
             exec(sys.argv[1])

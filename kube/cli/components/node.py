@@ -26,10 +26,12 @@ from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 from kube.cluster.ownership import node_owner
+from kube.cri.interface import RuntimeUnavailableError
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
+from kube.cri.programs.isolation import needs_container
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
-from kube.cri.runtimes import SIMULATED
+from kube.cri.runtimes import SIMULATED, choose_runtime_for_rules
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
@@ -63,6 +65,12 @@ async def start_node(
     """
     client, rng = TypedClient(transport), system.rng
     name, owner = config.node_name, node_owner.describe_owner(folder)
+    is_automatic = not config.runtime and any(map(needs_container, rules))
+    if is_automatic:
+        try:
+            config = replace(config, runtime=(await choose_runtime_for_rules(rules, folder)).name)
+        except RuntimeUnavailableError as error:
+            raise CommandError(str(error)) from None
     await _take_over_node(client, config, system.clock, folder)
     if folder is not None and (rules or config.runtime not in ("", SIMULATED)):
         with suppress(ApiError):
@@ -105,6 +113,7 @@ async def start_node(
             folder=folder,
             lasting=lasting,
             registries=registries,
+            is_automatic=is_automatic,
         )
     await node.start(system)
     system.components.spawn(partial(node_owner.OwnerWatcher, client, name, owner), name=f"owner-{name}")
