@@ -9,11 +9,13 @@ import asyncio
 import heapq
 import itertools
 import math
+import sys
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Final, Protocol
 
+from kube.base import unpatched
 from kube.base.durations import Span, to_seconds
 
 VIRTUAL_START_TIME: Final = 1_800_000_000
@@ -23,6 +25,14 @@ VIRTUAL_START_TIME: Final = 1_800_000_000
 def is_on_virtual_time() -> bool:
     # The virtual-time loop is in a layer that this one can't import.
     return hasattr(asyncio._get_running_loop(), "create_pod_network")  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
+
+
+def _read_wall_clock() -> float:
+    # The package time-machine patches even a new copy of the module. Virtual time is the only travel to follow.
+    hatch = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
+    if hatch is not None and hatch.is_travelling() and not is_on_virtual_time():
+        return float(hatch.time.time())
+    return unpatched.time.time()
 
 
 class Clock(Protocol):
@@ -61,7 +71,7 @@ class SystemClock:
 
     __slots__ = ()
 
-    now = staticmethod(time.time)
+    now = staticmethod(_read_wall_clock)
 
     def monotonic(self) -> float:
         """Returns the running loop's time, or ``time.monotonic()`` outside a loop."""

@@ -6,8 +6,6 @@ if it is active during this import.
 """
 
 import asyncio as _shared
-import sys
-from collections.abc import Callable
 from importlib.machinery import BuiltinImporter
 from importlib.util import module_from_spec, spec_from_loader
 from types import ModuleType
@@ -37,10 +35,3 @@ if TYPE_CHECKING:
 else:
     asyncio = _copy_asyncio()
     time = _load_time()
-
-
-def get_wall_clock() -> Callable[[], float]:
-    """Returns ``time.time``. The package time-machine patches even a new copy of it, but offers a way around."""
-    if (hatch := getattr(sys.modules.get("time_machine"), "escape_hatch", None)) is None:
-        return time.time
-    return lambda: hatch.time.time() if hatch.is_travelling() else time.time()
