@@ -107,7 +107,11 @@ async def test_invalid_objects_of_earlier_releases_can_be_labelled_and_deleted()
 
 async def test_the_status_of_an_image_volume_names_its_image():
     async with Cluster(
-        nodes=0, controllers=(), scheduler=False, feature_gates={"ImageVolumeWithDigest": True}
+        nodes=0,
+        controllers=(),
+        scheduler=False,
+        disable_admission_plugins=["ServiceAccount"],
+        feature_gates={"ImageVolumeWithDigest": True},
     ) as cluster:
         await cluster.client.apply(
             "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}"
