@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
-from kube.api.releases.features import LATEST, EnabledFeatureGates, list_ineffective_gates, resolve_features
+from kube.api.releases.features import (
+    LATEST,
+    EnabledFeatureGates,
+    list_ineffective_gates,
+    require_followed_gates,
+    resolve_features,
+)
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
@@ -163,12 +169,13 @@ class ClusterApiServer:
             version = await stored_version.read_stored_kubernetes_version(store, version)
         try:
             features = resolve_features(version, config.feature_gates, config.runtime_config)
+            has_components = config.scheduler or self._controllers or config.nodes or config.node_groups
+            # A snapshot of an earlier release may have any gates, and must still start.
+            if has_components and config.snapshot is None:
+                require_followed_gates(features.version, config.feature_gates)
         except ValueError as error:
             raise ConfigurationError(str(error)) from None
-        has_components = bool(config.scheduler or self._controllers or config.nodes or config.node_groups)
-        for warning in list_ineffective_gates(
-            features.version, config.feature_gates, has_components=has_components
-        ):
+        for warning in list_ineffective_gates(features.version, config.feature_gates):
             get_logger(__name__).warning(warning)
         if config.may_have_existing_data:
             await stored_version.store_kubernetes_version(store, features.version, may_upgrade=False)

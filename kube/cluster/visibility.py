@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
+from kube.api.helpers.nodes import is_node_ready
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.base.concurrency.offload import compute_in_thread
 from kube.base.concurrency.tasks import TaskOwner
@@ -53,6 +54,11 @@ def describe_cluster(cluster: _Cluster, name: str, kubeconfig_path: Path) -> Fac
     }
     if config.host_images or any(rule.host_image for rule in config.image_rules):
         facts["hasHostImages"] = True
+    seen = (
+        each.state.node for each in cluster.nodes.values() if each.state and each.state.node.metadata.name
+    )
+    if waiting := sum(not node.spec.pod_cidr and not is_node_ready(node) for node in seen):
+        facts["nodesWithoutPodCIDR"] = waiting
     if cluster.published:
         facts["published"] = cluster.published
     return facts

@@ -417,6 +417,8 @@ class Client(TypedClient):
             subresource=subresource,
         )
         items = list(sources.read_objects(source))
+        if not force:
+            await manifests.require_complete_classes(self.get, items)
         if owner is not None:
             items = [await self._add_owner_reference(item, owner, namespace) for item in items]
         return await manifests.apply(items, self._decode_manifest_item, patch, namespace, dry_run=dry_run)

@@ -21,6 +21,7 @@ from kube.base.chance import SeededRandom
 from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger, Routine
 from kube.base.on_demand import LazyModule
+from kube.base.running_test import POD_LISTENERS
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
@@ -154,6 +155,8 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
 
     def _dispatch_pod_change(self, pod: Pod, *, gone: bool) -> None:
         """Pass a change to the pod's worker. A failure affects no other pod."""
+        for listener in POD_LISTENERS:
+            listener(pod)
         if is_mirror_pod(pod):
             self._ensure_static_pod_manager().on_mirror_pod_event(pod, gone=gone)
             return

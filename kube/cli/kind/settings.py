@@ -65,6 +65,8 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
     version = options.kubernetes_version or (
         wanted if wanted in KUBERNETES_VERSIONS else KUBERNETES_VERSIONS[-1]
     )
+    if options.kubernetes_version is None:
+        _require_images_of_version(config, options, version)
     warn(_list_node_warnings(config, options, version))
     # Patches and gates were written for the image's version, even if this cluster has another.
     patched = [patch_node_config(config, index, wanted or version) for index in range(len(config.nodes))]
@@ -75,7 +77,7 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
     )
     audit_log = get_named_cluster(options.name).directory / AUDIT_LOG
     settings = control_plane.build_api_server_settings(shared, first, version, gates, audit_log)
-    warn(control_plane.list_gate_warnings(shared, settings))
+    control_plane.check_gates(shared, settings)
     settings["cert_sans"] = control_plane.take_cert_sans(shared)
     settings |= control_plane.build_component_settings(shared, first)
     settings |= _build_network_settings(config, options, shared)
@@ -109,6 +111,16 @@ def read_simulation(file: pathlib.Path) -> ClusterScript:
 def _image_version(image: str) -> str:
     found = re.search(r":v(1\.[0-9]{1,3})\.", image)
     return found[1] if found else ""
+
+
+def _require_images_of_version(config: KindConfig, options: Options, version: str) -> None:
+    for node in config.nodes:
+        if (image := options.image or node.image) and _image_version(image) != version:
+            raise CommandError(
+                f"the node image {image} is not available: all nodes need a tag of the same version, from "
+                f"v{KUBERNETES_VERSIONS[0]}.0 to v{KUBERNETES_VERSIONS[-1]}.0. "
+                f"To run another version in its place, pass --kubernetes-version {version} to kube kind"
+            )
 
 
 def _list_node_warnings(config: KindConfig, options: Options, version: str) -> Iterator[str]:

@@ -20,7 +20,11 @@ def print_ready_message(facts: Facts, path: Path, *, as_json: bool, detached: bo
             where = f"{replicas}, in memory"
         elif not facts["replicas"]:
             where = f"store: {facts['store']}"
-        click.echo(f"Kubernetes {facts['version']} is ready at {facts['server']} ({nodes}, {where})")
+        state = "is ready"
+        if waiting := facts.get("nodesWithoutPodCIDR"):
+            state = "serves its API"
+            nodes += f", {waiting} not Ready without a pod CIDR from the controller nodeipam"
+        click.echo(f"Kubernetes {facts['version']} {state} at {facts['server']} ({nodes}, {where})")
         runtime, reason = facts["runtime"], facts["runtimeReason"]
         if detached or reason or runtime != "simulated":
             click.echo(f"Containers: {runtime}{f' ({reason})' if reason else ''}")

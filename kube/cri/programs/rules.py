@@ -101,6 +101,8 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     """The ports at which ``localhost`` leads to the host's own servers."""
     ignore: Sequence[IgnorableField] = ()
     """The fields of a pod without which its container may run. Otherwise, it waits if one can't be honoured."""
+    optional: bool = False
+    """Whether a test may pass although this rule of its marker has matched no pod."""
 
     def __post_init__(self) -> None:
         check_fields(self, command=_to_words, mounts=_to_path_strings)

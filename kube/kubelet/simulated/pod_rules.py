@@ -61,6 +61,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The simulated behaviour of all containers in a matching pod."""
     containers: Mapping[str, Script] = EMPTY_MAP
     """The simulated behaviour of individual containers, by container name."""
+    optional: bool = False
+    """Whether a test may pass although this rule of its marker has matched no pod."""
 
     def __post_init__(self) -> None:
         check_fields(self)
