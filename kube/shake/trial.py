@@ -24,6 +24,7 @@ from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.cluster.config import default_node_config
 from kube.controllers.nodeipam import default_cluster_cidr
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
+from kube.kubelet.config import KubeletConfig
 from kube.shake.core.crashes import find_crashes
 from kube.shake.core.differences import new_difference
 from kube.shake.core.injection import FaultInjectionState
@@ -105,12 +106,15 @@ def new_setup_cluster(settings: ShakeSettings) -> Cluster:
     """
     if not settings.has_real_nodes:
         return new_cluster(settings)
-    node = replace(
+    return new_cluster(settings, nodes=[_build_operator_node()] if settings.image else [])
+
+
+def _build_operator_node() -> KubeletConfig:
+    return replace(
         default_node_config(_OPERATOR_NODE_NUMBER, runtime="simulated"),
         node_name=OPERATOR_NODE,
         taints=(Taint(key="kube-actors.dev/shake-operator", effect="NoSchedule"),),
     )
-    return new_cluster(settings, nodes=[node] if settings.image else [])
 
 
 @asynccontextmanager
@@ -169,7 +173,8 @@ async def open_trial(
             *cast("Any", ClusterConfig(programs=settings.cluster.get("programs", ())).programs),
         ]
     if settings.has_real_nodes:
-        access["nodes"] = settings.cluster.get("nodes", 1)
+        nodes = ClusterConfig(nodes=settings.cluster.get("nodes", 1)).node_configs()
+        access["nodes"] = [*nodes, _build_operator_node()] if settings.image else nodes
     async with AsyncExitStack() as parts:
         # The files must outlast the cluster, because a request that is still in flight looks at the operator's log.
         if settings.uses_external_commands:

@@ -93,7 +93,10 @@ def list_options():
         KubeletConfig: lambda **one: {
             "nodes": [KubeletConfig(**{"node_name": "odd", **one}), KubeletConfig(node_name="b")]
         },
-        ImageRule: lambda **one: {"programs": [ImageRule(**{"image": "other", "command": "true", **one})]},
+        ImageRule: lambda **one: {
+            "runtime": "simulated",
+            "programs": [ImageRule(**{"image": "other", "command": "true", **one})],
+        },
         ElectionConfig: lambda **one: {"leader_election": ElectionConfig(**one)},
         Tuning: lambda **one: {"tuning": Tuning(**one)},
     }

@@ -386,7 +386,14 @@ class ContainerNode(KubeletNode):
         nodes, clock = self.nodes, system.clock
         assert nodes.programs is not None
         get_pools = cast("OciRuntime", self.machine.runtime).get_address_pools
-        runtime = GuestRuntime(clock, system.timers.call_later, nodes.chance, get_pools, nodes.programs.logs)
+        runtime = GuestRuntime(
+            clock,
+            system.timers.call_later,
+            nodes.chance,
+            get_pools,
+            nodes.programs.logs,
+            assume_success=nodes.assume_success,
+        )
         rules = () if nodes.simulation is None else nodes.simulation.images_for_node(self.config.node_name)
         images = SimulatedImages(clock, nodes.chance, rules)
         needs_program = (lambda _: True) if nodes.require_programs else nodes.programs.has_rule

@@ -33,8 +33,10 @@ class GuestRuntime(SimulatedRuntime):
         rng: SeededRandom,
         get_pools: Callable[[], Sequence[AddressPool]],
         logs: LogStore,
+        *,
+        assume_success: bool,
     ) -> None:
-        super().__init__(clock, after, rng)
+        super().__init__(clock, after, rng, assume_success=assume_success)
         self._get_pools = get_pools
         self._logs = logs
 
@@ -62,7 +64,7 @@ class GuestNodeState(NodeState):
         self.runtime = runtime
         self.images = images
         self.probes = SimulatedProbes(runtime, node.clock)
-        self.helper = RuntimeHelper(runtime, images, node.script, node.clock)
+        self.helper = RuntimeHelper(runtime, images, node.script, node.clock, node.record_warning)
         self.streams = SimulatedStreams(runtime, node.clock)
 
     def __getattr__(self, name: str) -> Any:

@@ -9,8 +9,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
-from kube.cri.interface import Mount, RuntimeServiceError
-from kube.cri.programs import entry_points
+from kube.cri.interface import Mount
 from kube.cri.programs.rules import ImageRule
 
 HOOK_VARIABLE: Final = "KUBE_HOOK"
@@ -72,18 +71,3 @@ def describe_unadapted(programs: str) -> str:
         f"Service names, the pod's own host name and ports in the code or files of {programs} are not adapted to this host, "
         f"except in Python processes that use the pod's PYTHONPATH. If that matters, {describe_remedy()}."
     )
-
-
-def describe_unadapted_rules(rules: Iterable[ImageRule]) -> str:
-    """Returns one line about the rules whose commands are not Python, or an empty string."""
-    images = []
-    for rule in rules:
-        if rule.command and rule.python_hook:
-            variables = {**entry_points.build_base_environment(rule, os.environ), **rule.environment}
-            with suppress(RuntimeServiceError):  # a missing program has its own message
-                program = entry_points.find_executable(rule.argv[0], variables, rule.directory)
-                if not is_python_command([program, *rule.argv[1:]]):
-                    images.append(rule.image)
-    if not images:
-        return ""
-    return f"{describe_unadapted(', '.join(images))} Otherwise, pythonHook: false in a rule hides this line."

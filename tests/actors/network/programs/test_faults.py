@@ -219,7 +219,9 @@ def build_cluster(port, **service):
         "fixed": {"hostImage": True, "command": [sys.executable, "-c", SERVE.format(port=port)]},
         "moved": moved,
     }
-    return Cluster(programs=programs, manifests=build_service(ports=[{"port": port}], **service))
+    return Cluster(
+        runtime="simulated", programs=programs, manifests=build_service(ports=[{"port": port}], **service)
+    )
 
 
 async def start_client(cluster, name, host="web"):
