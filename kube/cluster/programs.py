@@ -14,7 +14,6 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import service_account_user
-from kube.base.logging import USER, Advice, get_logger
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
 from kube.cluster.pod_backend import PodBackend
@@ -84,8 +83,9 @@ class ClusterPrograms:
             self.open_volumes()
 
     def open_volumes(self) -> ProvisionedVolumes:
-        """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError."""
+        """From the first call on, the files of deleted PersistentVolumes are removed. Raises OSError or ValueError."""
         if self._volumes is None:
+            self._require_data_dir()
             self._volumes = open_provisioned_volumes(
                 self.runner.directories,
                 partial(record_volume_use, self._store) if self._config.has_lasting_store else None,
@@ -95,13 +95,14 @@ class ClusterPrograms:
                 VolumeReclaimer, self._api.reader.transport, self._volumes, reports_orphans=False
             )
             self._system.components.spawn(reclaimer, name="program-volume-reclaimer")
-            if self._config.store is not None and self._config.data_dir is None:
-                get_logger(USER).warning(
-                    Advice(
-                        "the files of PersistentVolumes will be lost when this cluster stops: pass data_dir too"
-                    )
-                )
         return self._volumes
+
+    def _require_data_dir(self) -> None:
+        if self._config.store is not None and self._config.data_dir is None:
+            raise ValueError(
+                "the store would keep the PersistentVolume, but its files would be lost when this cluster stops: "
+                "pass --data-dir or data_dir too"
+            )
 
     def _create_pod_client(self, context: ContainerContext) -> "Client":
         pod = context.pod

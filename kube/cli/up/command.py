@@ -175,7 +175,7 @@ GROUPS: Final = {
 @click.option(
     "--fit-machine",
     is_flag=True,
-    help="Divide this machine's memory and CPUs among the simulated nodes, and enforce the memory limits of programs.",
+    help="Divide this machine's memory and CPUs among the simulated nodes.",
 )
 @click.option(
     "--print-logs", is_flag=True, help="Print the logs of all programs and real containers to standard error."

@@ -88,6 +88,15 @@ def _find_user_name() -> str:
     return ""
 
 
+def check_mapped_ids() -> HostCheckResult | None:
+    """Returns a finding if root is the only user of this process's user namespace."""
+    if _read_file_words(Path("/proc/self/uid_map"))[2:] != ["1"]:
+        return None
+    return HostCheckResult(
+        "this user namespace has no other users than root", "Create it with unshare --map-auto"
+    )
+
+
 def check_subordinate_ids() -> HostCheckResult | None:
     """Returns why this ordinary user's containers can have no other users than root, or None if they can."""
     if not (user := _find_user_name()):

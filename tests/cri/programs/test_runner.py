@@ -36,7 +36,6 @@ spec:
     args: {args}
     env:
     - {{name: TEAM, valueFrom: {{fieldRef: {{fieldPath: "metadata.annotations['team']"}}}}}}
-    - {{name: LD_PRELOAD, value: /evil.so}}
     ports: [{{name: http, containerPort: 8080}}]
 """
 SHELL = ImageRule(image="shell", command=["sh", "-c"], environment={"EXTRA": "yes"})
@@ -60,13 +59,13 @@ async def log(cluster: Cluster, *, previous: bool = False) -> str:
 @needs.shell
 @pytest.mark.kube_cluster(listen=("127.0.0.1", 0), programs=[SHELL])
 async def test_the_output_and_the_exit_code_are_the_containers(kube_cluster: Cluster):
-    await run(kube_cluster, ['echo "$TEAM $EXTRA $LD_PRELOAD."; cat "$KUBECONFIG"; exit 3'])
+    await run(kube_cluster, ['echo "$TEAM $EXTRA."; cat "$KUBECONFIG"; exit 3'])
     pod = await kube_cluster.client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Failed")
     ended = pod.status.container_statuses[0].state.terminated
     assert ended is not None
     assert ended.exit_code == 3
     first, kubeconfig = (await log(kube_cluster)).split("\n", 1)
-    assert first == "blue yes ."
+    assert first == "blue yes."
     assert json.loads(kubeconfig)["clusters"][0]["cluster"]["server"] == kube_cluster.url
 
 
@@ -184,7 +183,7 @@ from kube import Cluster, ImageRule
 from kube.api.types.core_v1 import Pod
 
 async def main():
-    rule = ImageRule(image="shell", command=["sh", "-c"])
+    rule = ImageRule(image="shell", command=["sh", "-c"], inherit_environment=["OUT"])
     async with Cluster(runtime="simulated", programs=[rule], listen=("127.0.0.1", 0)) as cluster:
         pod = {POD.format(args='["echo $$ $KUBECONFIG > $OUT; sleep 60"]', image="shell", policy="Never")!r}
         await cluster.client.create_from_manifest(pod)

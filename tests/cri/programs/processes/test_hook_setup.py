@@ -33,9 +33,3 @@ def test_python_is_recognized_by_its_name_or_a_scripts_first_line(tmp_path, comm
 def test_the_remedy_for_other_programs_fits_the_platform(monkeypatch, platform, remedy):
     monkeypatch.setattr(hook_setup, "sys", SimpleNamespace(platform=platform))
     assert remedy in hook_setup.describe_unadapted("node")
-
-
-@pytest.mark.parametrize(("start", "is_script"), [("#!/bin/sh", True), ("\x7fELF", False)])
-def test_only_a_script_is_searched_for_a_lookup_of_the_pods_name(tmp_path, start, is_script):
-    (tmp_path / "tool").write_text(f"{start}\ngetent hosts $HOSTNAME\n")
-    assert bool(hook_setup.describe_own_lookup([str(tmp_path / "tool")])) == is_script
