@@ -23,6 +23,8 @@ from tests.cri.programs.workloads import (
     wait_for_reason,
 )
 
+from tests.integration.test_simulated_exits import build_job, create_and_list_warnings
+
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 ONCE = {"restartPolicy": "Never"}
 SECONDS = 120
@@ -216,3 +218,10 @@ async def test_a_restart_keeps_the_nodes_host_so_that_no_tunnel_is_opened(real_n
         async with run_cluster(data_dir=tmp_path, listen=("127.0.0.1", 0)) as cluster:
             hosts.add(cluster.nodes["node-0"].config.annotations[HOST])
     assert len(hosts) == 1
+
+
+async def test_a_job_without_a_rule_gets_the_warning_that_it_never_ends(cluster):
+    (warning,) = await create_and_list_warnings(cluster, build_job("endless"))
+    assert "will never end" in warning
+    with_rule = build_job("ending", {"name": "main", "image": "tools", "command": ["uname"]})
+    assert not await create_and_list_warnings(cluster, with_rule)

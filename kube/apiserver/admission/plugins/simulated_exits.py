@@ -26,6 +26,13 @@ class SimulatedExits(NamedTuple):
     """Returns the images of a pod's containers that no program, plain command, annotation or rule would end."""
     adds_nodes: bool
     """Whether an autoscaler adds simulated nodes for pods that fit nowhere."""
+    has_automatic_runtime: bool = False
+    """Whether nodes with the runtime ``process`` simulate the pods that have no program."""
+
+    def is_simulating(self, node: Node) -> bool:
+        """Unlike ``is_simulated``, this excludes the nodes of KWOK's Stages, which end pods by their own rules."""
+        runtime = node.status.node_info.container_runtime_version.partition("://")[0]
+        return runtime == "simulated" or (runtime == "process" and self.has_automatic_runtime)
 
 
 class SimulatedExitsPlugin:
@@ -55,7 +62,7 @@ class SimulatedExitsPlugin:
         ):
             return pod
         nodes = await self._nodes.list()
-        if nodes and not any(map(_has_simulated_runtime, nodes)) and not self._simulation.adds_nodes:
+        if nodes and not any(map(self._simulation.is_simulating, nodes)) and not self._simulation.adds_nodes:
             return pod
         annotations = {**pod.metadata.annotations, HOOK_OF_JOB: job.metadata.annotations[HELM_HOOK]}
         return with_metadata(pod, "annotations", annotations)
@@ -77,7 +84,7 @@ class SimulatedExitsPlugin:
         for node in await self._nodes.list():
             if _is_allowed_on(pod.spec, node):
                 has_fitting_node = True
-                if _has_simulated_runtime(node):
+                if self._simulation.is_simulating(node):
                     break
         else:
             if has_fitting_node or not self._simulation.adds_nodes:
@@ -93,11 +100,6 @@ def _find_job_name(pod: Pod) -> str:
         if owner.kind == "Job" and owner.api_version == "batch/v1":
             return owner.name
     return ""
-
-
-def _has_simulated_runtime(node: Node) -> bool:
-    """Unlike ``is_simulated``, this excludes the nodes of KWOK's Stages, which end pods by their own rules."""
-    return node.status.node_info.container_runtime_version.startswith("simulated://")
 
 
 def _is_allowed_on(spec: PodSpec, node: Node) -> bool:
