@@ -264,7 +264,9 @@ class ClusterApiServer:
             aggregates_roles="clusterrole-aggregation" in self._controllers,
             enabled_plugins=frozenset(config.enable_admission_plugins),
             disabled_plugins=frozenset(config.disable_admission_plugins),
-            simulated_exits=SimulatedExits(self._list_endless_images, config.autoscales, config.has_automatic_runtime),
+            simulated_exits=SimulatedExits(
+                self._list_endless_images, config.autoscales, config.has_automatic_runtime
+            ),
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,

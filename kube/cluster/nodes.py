@@ -112,6 +112,7 @@ class ClusterNodes:
             self._create_node_client,
             simulation=self._config.script,
             open_volumes=self.programs.open_volumes if config.programs else None,
+            assume_success=config.assume_success,
             require_programs=config.require_programs,
             has_automatic_runtime=config.has_automatic_runtime,
             program_records=self._records if obeys_records else None,

@@ -10,7 +10,7 @@ from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cl
 from kube.cli.components.node import lock_node_directory, start_node
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.options import add_image_registry_options, port_option, runtime_option
-from kube.cli.flags.programs import add_image_rule_options, load_image_rules
+from kube.cli.flags.programs import add_image_rule_options, assume_success_option, load_image_rules
 from kube.client.http.transport import HTTPTransport
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.config import KubeletConfig
@@ -24,6 +24,7 @@ from kube.kubelet.config import KubeletConfig
 @runtime_option
 @add_image_registry_options
 @add_image_rule_options
+@assume_success_option
 @click.option(
     "--pod-manifest-path",
     default="",
@@ -45,6 +46,7 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
     registry_mirrors: dict[str, list[str]],
     programs: tuple[str, ...],
     programs_file: Path | None,
+    assume_success: bool,  # click passes it as a keyword argument
     pod_manifest_path: str,
     data_dir: Path | None,
 ) -> None:
@@ -59,7 +61,15 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
         )
         folder = None if data_dir is None else lock_node_directory(data_dir, node_name, stack)
         await start_node(
-            system, transport, stack, config, port, folder=folder, rules=rules, registries=registries
+            system,
+            transport,
+            stack,
+            config,
+            port,
+            folder=folder,
+            rules=rules,
+            registries=registries,
+            assume_success=assume_success,
         )
         say(RUNNING_MESSAGE)
 

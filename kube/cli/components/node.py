@@ -53,6 +53,7 @@ async def start_node(
     lasting: bool = False,
     rules: Sequence[ImageRule] = (),
     registries: RegistrySettings | None = None,
+    assume_success: bool = False,
 ) -> KubeletApi:
     """Starts the node and returns once its Node is registered. Raises CommandError.
 
@@ -96,6 +97,7 @@ async def start_node(
         rng.fork("nodes"),
         programs,
         open_volumes=open_volumes,
+        assume_success=assume_success,
         program_records=ProgramRecords(rules),
     )
     if config.runtime in ("", SIMULATED):

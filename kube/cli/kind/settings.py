@@ -43,6 +43,7 @@ class Options(msgspec.Struct, frozen=True, kw_only=True):
     programs_file: str | None = None
     require_programs: bool = False
     simulation_file: str | None = None
+    assume_success: bool = False
     kubernetes_version: str | None = None
     feature_gates: Mapping[str, bool] = {}
 
@@ -92,6 +93,7 @@ def _translate(config: KindConfig, options: Options) -> dict[str, Any]:
         "runtime": options.runtime,
         "host_images": options.host_images,
         "programs": rules,
+        "assume_success": options.assume_success,
         "require_programs": options.require_programs,
         "registry_mirrors": _take_registry_mirrors(config, options),
     }

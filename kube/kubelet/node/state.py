@@ -133,7 +133,11 @@ class NodeState:
         self.guest: GuestPods | None = None
         """Set if this node has real containers, but simulates the pods that have no program."""
         # The caller must pass ``helper`` if containers need files on disk.
-        self.helper = RuntimeHelper(runtime, images, self.script, clock) if helper is None else helper(self)
+        self.helper = (
+            RuntimeHelper(runtime, images, self.script, clock, self.record_warning)
+            if helper is None
+            else helper(self)
+        )
 
     @property
     def runtimes(self) -> tuple[RuntimeService, ...]:
