@@ -1,6 +1,5 @@
 """The controller manager: one actor for each controller, and one informer for each resource that controllers watch."""
 
-import asyncio
 import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -27,6 +26,7 @@ from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.concurrency.offload import offload
 from kube.base.durations import Span, to_seconds
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector

@@ -1,6 +1,5 @@
 """Runs a component under leader election, so that it is active only in the process that holds the Lease."""
 
-import asyncio
 import socket
 from collections.abc import Callable, Collection
 from typing import Any, ClassVar, Final
@@ -15,6 +14,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock, get_non_jumping_clock, get_underlying_clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.leaderelection.candidate import ElectionConfig

@@ -1,6 +1,5 @@
 """The store as a library: its members, data directory and etcd server, without the rest of a cluster."""
 
-import asyncio
 import os
 import re
 from collections.abc import AsyncIterator
@@ -17,6 +16,7 @@ from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.errors import ListenError, require_address
 from kube.base.on_demand import LazyModule
 from kube.base.paths import pin_path
+from kube.base.unpatched import asyncio
 from kube.etcd.client.config import Etcd3Config, parse_url
 from kube.etcd.protobuf.extra import require_grpc_dependencies
 from kube.store.client import StoreClient

@@ -4,7 +4,6 @@ The jq library blocks its process and can't be interrupted, so an infinite loop 
 otherwise freeze the whole cluster.
 """
 
-import asyncio
 import os
 import sys
 from contextlib import suppress
@@ -16,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.base.concurrency.offload import run_in_thread
+from kube.base.unpatched import asyncio
 
 TIMEOUT: Final = 5.0
 """The timeout in seconds for evaluating all expressions on one object."""

@@ -1,6 +1,5 @@
 """Runs a store member as an actor. Its mailbox batches proposals, Raft messages and ticks."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Protocol
@@ -9,6 +8,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.errors import MailboxFullError, UnrecoverableError
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.ref import Ref
+from kube.base.unpatched import asyncio
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick, fsync_and_resume_member
 from kube.store.raft.messages import Snapshot

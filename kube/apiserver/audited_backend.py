@@ -1,6 +1,5 @@
 """Audits requests from in-process components. HTTP requests are audited by the filter chain."""
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -23,6 +22,7 @@ from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
 from kube.base.chance import SeededRandom
+from kube.base.unpatched import asyncio
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.http.codec import METHODS, encode_query
 from kube.client.interface import Patch, Request, WatchHandle

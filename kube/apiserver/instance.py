@@ -5,7 +5,6 @@ Corresponds to upstream's Instance in pkg/controlplane. The `kube.actors.api_ser
 and tests create their own.
 """
 
-import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -97,6 +96,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 from kube.store.kv import Store

@@ -6,7 +6,6 @@ Nodes whose kubelet does not respond are omitted. The behavior follows kubernete
 pkg/api.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
 from itertools import starmap
 from typing import TYPE_CHECKING, Any, Final
@@ -29,6 +28,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, Selection, StoredObjectVersion
 from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:

@@ -1,6 +1,5 @@
 """Starts and stops the HTTP server."""
 
-import asyncio
 import errno
 import socket
 import ssl
@@ -14,6 +13,7 @@ from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.errors import ListenError
+from kube.base.unpatched import asyncio
 
 _HANDSHAKE_SECONDS: Final = 10.0
 _TLS_SHUTDOWN_SECONDS: Final = 0.5

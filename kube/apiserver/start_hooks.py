@@ -4,7 +4,6 @@ If a hook keeps failing, the server becomes ready anyway and retries it in the b
 delete the cause, such as a bad admission policy.
 """
 
-import asyncio
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -21,6 +20,7 @@ from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)

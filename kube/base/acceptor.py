@@ -4,7 +4,6 @@ When an asyncio server closes, connections that are still in their TLS handshake
 open. This module avoids that leak by giving each such connection a task that closes it.
 """
 
-import asyncio
 import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 import errno
 import socket
@@ -20,6 +19,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process import descriptors
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 from kube.base.wire.client_certificates import ClientCAs, get_client_cas
 
 ONE_ITERATION_SECONDS: Final = 1e-6

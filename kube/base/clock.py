@@ -5,7 +5,6 @@
 `monotonic`.
 """
 
-import asyncio
 import heapq
 import itertools
 import math
@@ -17,6 +16,7 @@ from typing import Final, Protocol
 
 from kube.base import unpatched
 from kube.base.durations import Span, to_seconds
+from kube.base.unpatched import asyncio
 
 VIRTUAL_START_TIME: Final = 1_800_000_000
 """The wall-clock time at which a virtual-time loop starts, in seconds since the epoch."""

@@ -1,6 +1,5 @@
 """Keeps the clients of asyncio's servers out of the reserve of file descriptors."""
 
-import asyncio
 import socket
 from math import inf
 from typing import Any, Final
@@ -9,6 +8,7 @@ from weakref import WeakKeyDictionary
 from kube.base.logging import USER, get_logger
 from kube.base.process import descriptors
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 
 _WARNING_INTERVAL_SECONDS: Final = 10.0
 _LAST_WARNINGS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()

@@ -3,12 +3,12 @@
 uvloop raises RuntimeError for a connection that the peer has reset, where asyncio raises ConnectionError.
 """
 
-import asyncio
 import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 from asyncio import StreamWriter
 from typing import Any
 
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 
 
 async def write_and_drain(writer: StreamWriter, data: bytes) -> None:

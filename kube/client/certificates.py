@@ -3,7 +3,6 @@
 Modelled on client-go's util/certificate and pkg/kubelet/certificate.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, NamedTuple, NoReturn
 
@@ -15,6 +14,7 @@ from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.base.wire import certificate as x509
 from kube.base.wire import pem
 from kube.client.errors import KubeconfigError

@@ -5,7 +5,6 @@ server is unreachable, the event is tried 12 times, 10 s apart. Unlike client-go
 repeats of an event, and can write several events concurrently.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Awaitable, Mapping
 from functools import partial
@@ -24,6 +23,7 @@ from kube.base.concurrency.cost import items_per_time_slice
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
+from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.client.events import (
     EVENT_TYPES,

@@ -5,7 +5,6 @@ The cluster's components share objects by reference. An application that embeds 
 objects or pass in invalid ones, so its client uses this transport.
 """
 
-import asyncio
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from typing import Any, Final, TypeVar, cast
@@ -20,6 +19,7 @@ from kube.apimachinery.version import GroupVersion
 from kube.apimachinery.watch import AnyWatchEvent, WatchEvent
 from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler, iter_batches_with_checkpoints
+from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink

@@ -1,10 +1,10 @@
 """Lets a stream's connection attempt or read outlast the timeout of its reader."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, Generic, TypeVar, cast
 
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 
 T = TypeVar("T")

@@ -1,6 +1,5 @@
 """A watch as an asynchronous iterator, with a bounded buffer."""
 
-import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from types import TracebackType
@@ -12,6 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
+from kube.base.unpatched import asyncio
 from kube.client.errors import WatchFellBehindError
 from kube.client.interface import Request, Transport, WatchFlow, WatchHandle
 from kube.client.keys import HasMetadata

@@ -1,12 +1,12 @@
 """Decides which failed list and watch requests are retried, as client-go's ``RetryWatcher`` does."""
 
-import asyncio
 import ssl
 from typing import Final
 
 from kube.apimachinery.errors import CAUSE_RESOURCE_VERSION_TOO_LARGE, ApiError, is_resource_version_too_old
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError, WatchFellBehindError
 
 REWATCH_BACKOFF: Final = Backoff(0.1, 2.0)

@@ -5,7 +5,6 @@ Between jumps, the clock runs at normal speed. This prevents a deadlock if the c
 after a timer has fired.
 """
 
-import asyncio
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Final, Self
@@ -17,6 +16,7 @@ from kube.apiserver.request_log import LoggedRequest
 from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClock
 from kube.base.concurrency.offload import has_pending_thread_calls
 from kube.base.durations import Span, parse_positive_duration
+from kube.base.unpatched import asyncio
 from kube.cluster.config import RUNTIMES, ClusterConfig
 
 IDLE_ITERATIONS: Final = 12

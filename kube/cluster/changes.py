@@ -1,6 +1,5 @@
 """Runs the changes to a cluster's nodes and components, so that a caller's timeout leaves none half done."""
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from contextvars import copy_context
 from typing import Any, Final
@@ -8,6 +7,7 @@ from typing import Any, Final
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 
 _MAX_WAIT_SECONDS: Final = 60.0
 """An earlier change may never end, for example if a policy rejects its Node."""

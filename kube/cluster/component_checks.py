@@ -1,6 +1,5 @@
 """The health checks behind a cluster's ``componentstatuses``. Each returns an error message, or "" if healthy."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, cast
@@ -9,6 +8,7 @@ from kube.actors.runtime.supervision import ActorState
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.registry.component_status import Checks
 from kube.apiserver.storage.check import TIMEOUT_SECONDS
+from kube.base.unpatched import asyncio
 from kube.store.errors import StoreError
 from kube.store.front import MemberWithStorage, StoreFrontend
 from kube.store.kv import Store

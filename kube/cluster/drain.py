@@ -1,6 +1,5 @@
 """Empties a node as ``kubectl drain --ignore-daemonsets --delete-emptydir-data --force`` does."""
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
@@ -10,6 +9,7 @@ from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError, is_
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.base.durations import Span, parse_positive_duration
+from kube.base.unpatched import asyncio
 from kube.sdk.client import Client
 
 _POLL_SECONDS: Final = 0.1
@@ -22,7 +22,7 @@ async def drain(client: Client, name: str, limit: Span) -> None:
     left: list[str] = []
     try:
         async with asyncio.timeout(seconds):
-            while left := await _evict_all_pods(client, name):  # noqa: ASYNC110  # kubectl polls too
+            while left := await _evict_all_pods(client, name):  # kubectl polls too
                 await asyncio.sleep(_POLL_SECONDS)
     except TimeoutError:
         raise TimeoutError("\n".join((f"timed out draining {name}", *left))) from None

@@ -6,7 +6,6 @@ continue on their original schedule. The node lifecycle controller asks for the 
 it notices a failure at the same moment as it would otherwise.
 """
 
-import asyncio
 import math
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Sequence
@@ -25,6 +24,7 @@ from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.clock import LoopClock, StallTolerantClock, get_past_time
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.unpatched import asyncio
 from kube.client.interface import Request
 from kube.cluster.config import ClusterConfig
 from kube.kubelet.config import COMPONENT as KUBELET

@@ -2,7 +2,6 @@
 changed since the last start, so a restart keeps what was changed or deleted at run time.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -15,6 +14,7 @@ from kube.base.concurrency.offload import compute_in_thread
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.logging import USER, get_logger
 from kube.base.on_demand import import_packages
+from kube.base.unpatched import asyncio
 from kube.cluster.charts import Connect, resolve_charts
 from kube.cluster.manifest_changes import (
     compute_digest,

@@ -1,6 +1,5 @@
 """The test bench's routes that stop and start the members of the built-in store."""
 
-import asyncio
 from typing import Final
 
 from kube.actors.embedded_store import EmbeddedStore
@@ -8,6 +7,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import Route
 from kube.apiserver.testbench.routes import parse_parameters
+from kube.base.unpatched import asyncio
 
 _POLL_SECONDS: Final = 0.01
 
@@ -50,7 +50,7 @@ async def _find_member(store: EmbeddedStore, role: str) -> int:
     """Waits for an election that is under way."""
     if role not in ("leader", "follower"):
         raise ValueError(f"the member to stop is leader, follower or a number, not {role!r}")
-    while _has_quorum(store) and not store.leader:  # noqa: ASYNC110  # the store has no event for this
+    while _has_quorum(store) and not store.leader:  # the store has no event for this
         await asyncio.sleep(_POLL_SECONDS)
     running = _list_running(store)
     found = running & {store.leader} if role == "leader" else running - {store.leader}

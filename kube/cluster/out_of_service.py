@@ -1,6 +1,5 @@
 """Moves the pods off a dead node immediately, as an administrator would (upstream's non-graceful node shutdown)."""
 
-import asyncio
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final
@@ -13,6 +12,7 @@ from kube.api.readiness import ROLLOUT_KINDS
 from kube.api.types.core_v1 import Node, Pod, Taint
 from kube.apimachinery.errors import ConflictError, NotFoundError
 from kube.apimachinery.meta.accessor import controller_of
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 
 _POLL_SECONDS: Final = 0.01

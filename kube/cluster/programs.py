@@ -1,6 +1,5 @@
 """Connects the programs of pods to their cluster: to its Services, its volumes and its API server."""
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -14,6 +13,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.actors.volume_reclaimer import VolumeReclaimer
 from kube.api.types.core_v1 import Pod
 from kube.apiserver.authentication.interface import service_account_user
+from kube.base.unpatched import asyncio
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
 from kube.cluster.pod_backend import PodBackend

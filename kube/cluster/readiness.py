@@ -1,6 +1,5 @@
 """The last steps of a cluster's start, which wait until pods can be created and bound."""
 
-import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 
@@ -12,6 +11,7 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.taints import NOT_READY
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node, ServiceAccount
 from kube.apiserver.bootstrap.objects import NAMESPACES
+from kube.base.unpatched import asyncio
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
 from kube.client.wait import watch_until_predicate_holds

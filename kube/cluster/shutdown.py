@@ -1,6 +1,5 @@
 """Stops the pods that run the user's programs when their cluster stops, on every kind of node."""
 
-import asyncio
 from collections.abc import Collection, Coroutine, Iterable
 from contextlib import AsyncExitStack, suppress
 from math import ceil
@@ -15,6 +14,7 @@ from kube.base.concurrency.host_tasks import STOP_SECONDS
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.cluster.config import ClusterConfig
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.programs.rules import has_rule

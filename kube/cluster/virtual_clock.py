@@ -1,10 +1,10 @@
 """Gives a cluster on virtual time a clock that follows its event loop."""
 
-import asyncio
 from collections.abc import Mapping
 from typing import Any
 
 from kube.base.clock import VIRTUAL_START_TIME, Clock, LoopClock, is_on_virtual_time
+from kube.base.unpatched import asyncio
 
 
 def add_virtual_clock(settings: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -1,11 +1,11 @@
 """Lets the command of an exec run on after its client has left, as container runtimes do."""
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, Final
 
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal
 

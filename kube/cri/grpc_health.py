@@ -4,10 +4,10 @@ Follows ``grpc.health.v1.Health/Check`` and pkg/probe/grpc. A gRPC library is no
 own connections and so cannot connect from inside a pod's network namespace.
 """
 
-import asyncio
 import struct
 from typing import Final
 
+from kube.base.unpatched import asyncio
 from kube.base.wire import protowire
 
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"

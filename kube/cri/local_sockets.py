@@ -1,6 +1,5 @@
 """Sockets between this process and its child processes."""
 
-import asyncio
 import os
 import socket
 from collections.abc import AsyncIterator
@@ -9,6 +8,7 @@ from pathlib import Path
 
 from kube.base.process.forks import close_in_forks
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 
 
 @asynccontextmanager

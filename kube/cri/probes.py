@@ -3,7 +3,6 @@
 Follows pkg/probe. Certificates are not verified.
 """
 
-import asyncio
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -12,6 +11,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 from kube.api.types.core_v1 import HTTPGetAction, HTTPHeader, Probe
 from kube.apimachinery.netip import join_host_port
+from kube.base.unpatched import asyncio
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cri import grpc_health
 from kube.cri.interface import ExecTimeoutError, RuntimeService, RuntimeServiceError

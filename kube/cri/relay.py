@@ -3,7 +3,6 @@
 This is needed because pods have their own network namespaces, which some client libraries can't dial into.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
@@ -16,6 +15,7 @@ from kube.base.process.descriptors import require_free_descriptor
 from kube.base.process.forks import close_in_forks, close_listeners_in_forks
 from kube.base.reserve_guard import must_reject
 from kube.base.streams import write_and_drain, write_eof
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.own_connections import CAN_IDENTIFY_CLIENT, is_connection_from_this_process
 

@@ -1,6 +1,5 @@
 """Lists the available node runtimes and selects the best one that works on this host."""
 
-import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from importlib import import_module
@@ -9,6 +8,7 @@ from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from kube.base.extras import build_pip_install_command
+from kube.base.unpatched import asyncio
 from kube.cri.host import cgroups, programs
 from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, suggest_running_as_root

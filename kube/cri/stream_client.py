@@ -5,7 +5,6 @@ Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY, because the ru
 no way to signal the end of stdin.
 """
 
-import asyncio
 import json
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -17,6 +16,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.streams import open_connection, write_and_drain
+from kube.base.unpatched import asyncio
 from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal

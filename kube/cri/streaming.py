@@ -5,9 +5,10 @@ objects, so that simulated containers need no server or files. ``kube.cri.log_fi
 of real containers.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Literal, NamedTuple, Protocol, runtime_checkable
+
+from kube.base.unpatched import asyncio
 
 
 class LogLine(NamedTuple):

@@ -3,7 +3,6 @@
 The limits match CoreDNS's ``forward`` plugin with kubeadm's configuration.
 """
 
-import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -15,6 +14,7 @@ from dns.message import Message
 
 from kube.base.clock import Clock
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.dns.cache import Cache, Question
 from kube.dns.messages import MAX_PACKET
 from kube.dns.server import Address

@@ -1,6 +1,5 @@
 """Receives queries over UDP and TCP."""
 
-import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -11,6 +10,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process.forks import close_in_forks
 from kube.base.streams import write_and_drain
+from kube.base.unpatched import asyncio
 
 Address = tuple[str, int]
 Listen = Callable[[socket.SocketKind], Awaitable[Sequence[socket.socket]]]

@@ -1,6 +1,5 @@
 """Measures the delay of the event loop from a thread, and names the user's code that blocks it."""
 
-import asyncio
 import inspect
 import sys
 import threading
@@ -14,6 +13,7 @@ from typing import Final, NamedTuple
 from kube.base.clock import SystemClock, get_time_function_for_metrics
 from kube.base.logging import ROOT, USER, Checked, get_logger
 from kube.base.terminal import BackgroundStderr
+from kube.base.unpatched import asyncio
 from kube.health.ledger import RECOVERY_SECONDS, Entry, Recurrence
 from kube.health.locations import get_package, is_installed, locate
 

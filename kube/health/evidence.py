@@ -1,6 +1,5 @@
 """What a running cluster keeps for its next health check: its users' parts, and its recent warnings."""
 
-import asyncio
 import sys
 import threading
 from collections.abc import Iterator, Mapping
@@ -12,6 +11,7 @@ from weakref import WeakKeyDictionary
 from kube.base.clock import Clock, LoopClock, StallTolerantClock, get_underlying_clock
 from kube.base.concurrency.backpressure import BACKPRESSURE
 from kube.base.logging import WARNING_LISTENERS, Advice
+from kube.base.unpatched import asyncio
 from kube.health.ledger import (
     DEADLINE_SECONDS,
     GRACE_SECONDS,

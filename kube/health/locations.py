@@ -1,6 +1,5 @@
 """Finds the line of the user's code at which an error was raised, a task waits, or a thread runs."""
 
-import asyncio
 import sys
 import traceback
 from collections.abc import Iterable
@@ -9,6 +8,7 @@ from types import FrameType
 from typing import Any
 
 from kube.base.errors import format_failure
+from kube.base.unpatched import asyncio
 
 
 def get_package(frame: FrameType) -> str:

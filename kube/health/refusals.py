@@ -1,8 +1,8 @@
 """Notices clients whose requests keep failing. A client that catches the errors leaves no other trace."""
 
-import asyncio
 from typing import Final, NamedTuple
 
+from kube.base.unpatched import asyncio
 from kube.health.ledger import RECENT_SECONDS, Ledger, Recurrence, shorten
 
 _ROUTINE_CODES: Final = (401, 404, 409, 410)

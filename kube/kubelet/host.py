@@ -1,12 +1,12 @@
 """The interfaces through which the kubelet's components call the actor that runs the kubelet."""
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol
 
 from kube.api.types.core_v1 import Pod
 from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger
+from kube.base.unpatched import asyncio
 
 BackgroundRunner = Callable[[Coroutine[Any, Any, None], str], None]
 """Runs a coroutine in a named background task, and syncs the pod again when the task finishes."""

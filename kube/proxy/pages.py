@@ -1,11 +1,11 @@
 """Serves HTTP health checks in a node's network namespace."""
 
-import asyncio
 import socket
 from collections.abc import Callable
 
 from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import must_reject
+from kube.base.unpatched import asyncio
 from kube.base.wire.pages import Reply, SimpleHttpResponse, SingleRequestHTTPProtocol
 from kube.proxy.network import NodeNetworkNamespace
 

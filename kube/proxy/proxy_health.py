@@ -2,7 +2,6 @@
 cmd/kube-proxy/app/server.go.
 """
 
-import asyncio
 import json
 from http import HTTPStatus
 from typing import Any, Final
@@ -11,6 +10,7 @@ from kube.api.types.core_v1 import Node
 from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.base.wire.pages import JSON, TEXT, SimpleHttpResponse
 from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server

@@ -4,12 +4,12 @@ Only LoadBalancer Services with ``externalTrafficPolicy: Local`` have such a por
 pkg/proxy/healthcheck.
 """
 
-import asyncio
 import json
 from http import HTTPStatus
 from typing import Final
 
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.base.wire.pages import JSON, SimpleHttpResponse
 from kube.proxy.change_tracker import Changes
 from kube.proxy.network import NodeNetworkNamespace

@@ -1,9 +1,9 @@
 """The states of one call of a controller's function."""
 
-import asyncio
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
 
+from kube.base.unpatched import asyncio
 from kube.controllers.framework.interface import Result
 from kube.sdk.status.history import CallHistory
 

@@ -4,7 +4,6 @@
 ``"kind/name"``), watches, waits, logs, exec and port forwarding.
 """
 
-import asyncio
 import os
 import shlex
 from collections.abc import (
@@ -45,6 +44,7 @@ from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, WholeSeconds, parse_positive_duration
 from kube.base.on_demand import LazyModule
 from kube.base.spelling import TYPO, find_nearest_name
+from kube.base.unpatched import asyncio
 from kube.client import mistakes, models
 from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.errors import ClientClosedError

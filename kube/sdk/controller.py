@@ -1,6 +1,5 @@
 """The public ``Controller``, and the ``Operator`` that runs controllers and webhooks."""
 
-import asyncio
 import inspect
 import os
 import re
@@ -22,6 +21,7 @@ from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.errors import ListenError
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.client.kinds import Kind, T, get_api_version_and_kind, get_user_class

@@ -1,6 +1,5 @@
 """Runs the controllers of one operator, with their leader election, Events, probes and metrics."""
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, suppress
@@ -23,6 +22,7 @@ from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.concurrency.host_tasks import HostTaskOwner, stop_host_tasks
 from kube.base.logging import USER, get_logger
 from kube.base.process.metrics import add_process_metrics
+from kube.base.unpatched import asyncio
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.leaderelection.elector import LeaderGatedTransport

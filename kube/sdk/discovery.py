@@ -1,7 +1,5 @@
 """Uses API discovery to find the kinds that a server offers. Unlike CRDs, discovery is readable by every user."""
 
-import asyncio
-
 from msgspec.structs import replace
 
 from kube.api.remote_resources import resources_from_discovery
@@ -9,6 +7,7 @@ from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import APIGroupList, APIResourceList
+from kube.base.unpatched import asyncio
 from kube.client.http.transport import HTTPTransport
 
 

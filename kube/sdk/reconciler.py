@@ -1,6 +1,5 @@
 """Adapts a user's reconcile function to a controller that a ``ControllerManager`` can run."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.logging import USER, Checked, get_logger
 from kube.base.running_test import report_error
+from kube.base.unpatched import asyncio
 from kube.client.classes import codec
 from kube.client.classes.transport import report_mismatch
 from kube.client.classes.unchecked import UncheckedDecoder

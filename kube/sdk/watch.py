@@ -1,6 +1,5 @@
 """The watches of the public client. A reader's timeout does not cancel their attempts to connect."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
@@ -8,6 +7,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
+from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 from kube.client.interface import Request, RequestOptions, Transport
 from kube.client.resumable import PendingCalls, ResumableCall

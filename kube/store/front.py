@@ -5,7 +5,6 @@ attaches watches to a member.
 multi-process store.
 """
 
-import asyncio
 import math
 import random
 from abc import ABC, abstractmethod
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, Checked, get_logger
+from kube.base.unpatched import asyncio
 from kube.health.evidence import record_end
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig

@@ -4,7 +4,6 @@ Writes are sent to the leader's mailbox and return once they are applied. Reads 
 machine directly.
 """
 
-import asyncio
 import random
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from kube.base.clock import Clock
 from kube.base.durations import Span
 from kube.base.logging import Advice, get_logger
+from kube.base.unpatched import asyncio
 from kube.store.administration import Alarm, HashKV, MemberInfo
 from kube.store.arguments import INT64_LIMIT, coerce_range, coerce_txn, to_bytes, to_int64, to_ttl
 from kube.store.client import StoreClient
@@ -228,7 +228,7 @@ class LocalStore(StoreClient):
         stream = create_stream(subscription, sink, self._subscriptions.remove)
         self._subscriptions.add(subscription)
         try:
-            while subscription.catch_up():  # noqa: ASYNC110  # yields to other tasks between batches
+            while subscription.catch_up():  # yields to other tasks between batches
                 await asyncio.sleep(0)
         except asyncio.CancelledError:
             stream.cancel()
@@ -297,7 +297,7 @@ class LocalStore(StoreClient):
     async def hash_kv(self, revision: int = 0) -> HashKV:
         """Computes the hash incrementally, so that the store can serve other requests meanwhile."""
         making = IncrementalKeySpaceHasher(self.front.get_leader_or_any_member().machine.kv, revision)
-        while (made := making.step()) is None:  # noqa: ASYNC110  # yields to other tasks between steps
+        while (made := making.step()) is None:  # yields to other tasks between steps
             await asyncio.sleep(0)
         return made
 
@@ -332,7 +332,7 @@ class LocalStore(StoreClient):
         """Waits until the members in this process have freed the memory and disk space of past compactions."""
         members = [each.member for each in self.front.all_replicas() if each.member is not None]
         revision = max((each.machine.kv.compact_revision for each in members), default=0)
-        while self._is_freeing_space(revision):  # noqa: ASYNC110  # no event covers all members and steps
+        while self._is_freeing_space(revision):  # no event covers all members and steps
             await asyncio.sleep(0.01)
 
     def _is_freeing_space(self, revision: int) -> bool:

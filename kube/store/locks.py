@@ -5,7 +5,6 @@ the lock or is the leader. A waiter watches only the key created just before its
 single waiter. etcd's client libraries use the same keys, so they interoperate with this module.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
@@ -14,6 +13,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation, wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import (
     Code,
     CompactedError,

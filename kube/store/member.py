@@ -5,7 +5,6 @@
 meanwhile share the next disk sync.
 """
 
-import asyncio
 import random
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from msgspec.structs import replace
 
 from kube.base.clock import Clock
 from kube.base.concurrency.cost import items_per_time_slice
+from kube.base.unpatched import asyncio
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import DiskFullError, StoreError

@@ -7,11 +7,11 @@ A proposal is retried only if it is certainly lost. For example, a pending propo
 entry of term 4 has been applied. After a mere timeout, the proposal may still be applied.
 """
 
-import asyncio
 from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
+from kube.base.unpatched import asyncio
 from kube.store.errors import RequestTimeoutError
 from kube.store.kv import Txn
 from kube.store.raft.messages import ConfChange

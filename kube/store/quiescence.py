@@ -6,11 +6,11 @@ lease is about to expire. An idle store therefore sets no timer. This is modeled
 ranges.
 """
 
-import asyncio
 import math
 from collections.abc import Callable
 
 from kube.base.clock import Cancellable, TimerSource
+from kube.base.unpatched import asyncio
 
 _RESOLUTION = 0.001
 """A timer that fires up to this many seconds early counts as on time. Setting a new timer for such a short

@@ -1,6 +1,5 @@
 """Watches that survive the loss of the member they read from by resuming on another member."""
 
-import asyncio
 from collections import deque
 from collections.abc import Callable
 from typing import Self
@@ -9,6 +8,7 @@ from kube.base.byte_limit import MAX_BYTES
 from kube.base.callbacks import call_host_function, require_plain_callback, to_exception
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
 from kube.store.kv import Event, WatchBatch, WatchFilter, WatchSink
 from kube.store.mvcc.watchable import RangeWatcher, WatchableStore

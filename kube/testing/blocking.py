@@ -1,6 +1,5 @@
 """Builds blocking wrappers for async methods that run on an event loop in another thread."""
 
-import asyncio
 import inspect
 import os
 import sys
@@ -12,7 +11,7 @@ from functools import partial, wraps
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Generic, ParamSpec, Self
 
-from kube.base.unpatched import time
+from kube.base.unpatched import asyncio, time
 
 if TYPE_CHECKING:
     from typing_extensions import TypeVar

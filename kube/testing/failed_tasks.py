@@ -1,6 +1,5 @@
 """Finds the failures of background work. asyncio would only log them, often at a garbage collection after the test."""
 
-import asyncio
 import gc
 import inspect
 import traceback
@@ -10,6 +9,7 @@ from typing import Any, Final
 
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.network.hosts import Process, find_process
 from kube.simulation.scope import is_user_code

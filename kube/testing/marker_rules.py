@@ -1,6 +1,5 @@
 """Follows which rules in the arguments ``programs`` and ``simulation`` of a test's markers have matched."""
 
-import asyncio
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
@@ -10,6 +9,7 @@ import msgspec
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError
+from kube.base.unpatched import asyncio
 from kube.cluster.config import ClusterConfig
 from kube.cri.programs.rules import ImageRule, has_rule
 from kube.cri.simulated.image_rules import ImageScript, find_image_pull_rule

@@ -3,7 +3,6 @@ their marker and snapshot support, and an extra section in the report of a faile
 imported only when a fixture is first used.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from functools import partial
@@ -15,6 +14,7 @@ import pytest
 
 from kube.base.extras import build_pip_install_command
 from kube.base.recent_output import RECORDERS, RecentOutput
+from kube.base.unpatched import asyncio
 from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
 from kube.testing.redirect import blocking_clients, redirecting_clients
 from kube.testing.requirements import Requirements, follow_marker_rules

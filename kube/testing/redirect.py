@@ -1,6 +1,5 @@
 """Points the Kubernetes clients of this process at a test's cluster."""
 
-import asyncio
 import inspect
 import json
 import os
@@ -15,6 +14,7 @@ from typing import Any, Final, cast
 import pytest
 
 from kube.base.private_files import private_temporary_directory
+from kube.base.unpatched import asyncio
 
 _DEFAULT_PATH: Final = "~/.kube/config"
 _OFFICIAL_VARIABLE: Final = "KUBE_CONFIG_DEFAULT_LOCATION"

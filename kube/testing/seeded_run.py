@@ -1,6 +1,5 @@
 """Runs one seed of a test with the marker ``kube_simulation``."""
 
-import asyncio
 import signal
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, contextmanager
@@ -11,6 +10,7 @@ from typing import Any
 from kube.base.clock import LoopClock
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.running_test import ERROR_LISTENERS, listening
+from kube.base.unpatched import asyncio
 from kube.cluster.cluster import Cluster
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.patches.clocks import START_TIME

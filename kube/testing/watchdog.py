@@ -1,6 +1,5 @@
 """Breaks the deadlock that occurs when a test blocks its event loop while waiting for a server on the same loop."""
 
-import asyncio
 import selectors
 import socket
 import sys
@@ -9,6 +8,8 @@ import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, Self
+
+from kube.base.unpatched import asyncio
 
 CHECK_INTERVAL_SECONDS: Final = 0.1
 """Seconds between checks."""

@@ -1,6 +1,5 @@
 """Buffers finished spans and sends them to a receiver in batches, without ever blocking the cluster."""
 
-import asyncio
 from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
@@ -14,6 +13,7 @@ from kube.base.cache import estimate_size_bytes
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
+from kube.base.unpatched import asyncio
 from kube.tracing.receivers import ExportError, Receiver
 from kube.tracing.tracer import Span
 

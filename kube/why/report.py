@@ -1,6 +1,5 @@
 """Builds a one-screen report of what is wrong, for a timed-out wait or a failed test."""
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -17,6 +16,7 @@ from kube.api.types.core_v1 import Event, Pod, Secret
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.errors import ApiError
 from kube.base.text import escape_for_terminal
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
 from kube.why.evidence import Finding, event_last_seen_time

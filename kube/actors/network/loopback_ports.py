@@ -3,7 +3,6 @@
 The nodes are in a separate network, so this process accepts each connection and proxies it to a node.
 """
 
-import asyncio
 import errno
 import os
 import re
@@ -16,6 +15,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import GuardedListener
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.proxy.endpoints import Address
 from kube.proxy.userspace.balancer import Frontend

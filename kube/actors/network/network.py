@@ -5,7 +5,6 @@ Inside this network, the kube-actors process has the same IP address on every ho
 ``kubernetes`` or ``kube-dns`` Service therefore reaches the process on its own host.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from ipaddress import ip_address
@@ -18,6 +17,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.http.address import NetworkListener, advertised_address
+from kube.base.unpatched import asyncio
 from kube.client.interface import Transport
 from kube.cri.network.node_network import NODE_CIDRS, NodeNetwork
 from kube.cri.network.policy_rules import Family

@@ -1,11 +1,11 @@
 """Waits for changes of Services and their endpoints."""
 
-import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
+from kube.base.unpatched import asyncio
 
 PROPAGATION_SECONDS: Final = 2.0
 """How long a client waits for a Service or an endpoint that may just have been created. The EndpointSlice

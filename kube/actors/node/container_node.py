@@ -1,6 +1,5 @@
 """Nodes that run real containers on this host, using a runtime from ``kube.cri.runtimes``."""
 
-import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
@@ -24,6 +23,7 @@ from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import KUBELET_PORT
 from kube.api.types.core_v1 import Pod
+from kube.base.unpatched import asyncio
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError

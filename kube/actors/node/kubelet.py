@@ -4,7 +4,6 @@ An idle kubelet has one task, which sends the heartbeats. Pods arrive as message
 and over HTTP, and with any container runtime (``kube.cri.interface``).
 """
 
-import asyncio
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -22,6 +21,7 @@ from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import Logger, Routine
 from kube.base.on_demand import LazyModule
 from kube.base.running_test import POD_LISTENERS
+from kube.base.unpatched import asyncio
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient

@@ -5,7 +5,6 @@ It follows pkg/kubelet/server. Clients authenticate with a certificate from the 
 authorization is delegated to the API server. The serving certificate is obtained through a CSR.
 """
 
-import asyncio
 import socket
 import ssl
 from collections.abc import Callable
@@ -35,6 +34,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics, Reading
+from kube.base.unpatched import asyncio
 from kube.base.wire import pem
 from kube.client.certificates import (
     SERVING,

@@ -1,8 +1,9 @@
 """The ask pattern, and the tickets by which senders keep track of their messages."""
 
-import asyncio
 from collections.abc import Hashable
 from typing import Any, Generic, TypeVar
+
+from kube.base.unpatched import asyncio
 
 R = TypeVar("R")
 

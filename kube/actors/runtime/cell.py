@@ -3,7 +3,6 @@
 An `ActorCell` is one actor across its restarts, and a `Supervisor` holds the cells of one parent.
 """
 
-import asyncio
 from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
@@ -26,6 +25,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import Timer
 from kube.base.errors import format_failure
 from kube.base.logging import USER, Checked, Logger, get_logger
+from kube.base.unpatched import asyncio
 
 C = TypeVar("C")
 

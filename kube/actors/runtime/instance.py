@@ -1,6 +1,5 @@
 """One instance of an actor, from `on_start` to its last hook. It owns its handlers, tasks and timers."""
 
-import asyncio
 import math
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import copy_context
@@ -26,6 +25,7 @@ from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.concurrency.timers import TimerScheduler
 from kube.base.durations import to_seconds
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

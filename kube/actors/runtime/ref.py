@@ -1,6 +1,5 @@
 """Actor references, which other code uses to send messages to an actor."""
 
-import asyncio
 from collections.abc import Callable
 from typing import Any, Final, Generic, TypeVar, overload
 
@@ -11,6 +10,7 @@ from kube.actors.runtime.mailbox import Mailbox
 from kube.actors.runtime.timeouts import check_seconds
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span
+from kube.base.unpatched import asyncio
 
 M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")

@@ -1,9 +1,10 @@
 """Runs the steps of an instance's shutdown to their end, whatever happens to those who wait for it."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextvars import Context as Variables
 from typing import Any
+
+from kube.base.unpatched import asyncio
 
 Wait = Callable[[], Awaitable[object]]
 """A step of a shutdown that takes time. It can be repeated if it is cancelled."""

@@ -1,6 +1,5 @@
 """Binds pods to the nodes that the scheduler has chosen: Permit, PreBind and Bind. Many bindings run at a time."""
 
-import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
@@ -11,6 +10,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.time import duration_from_seconds
 from kube.base.cause import CURRENT, Cause, Tracer
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.scheduler.framework.status import SUCCESS, Code, Status
 from kube.scheduler.instructions import BindPodInstruction, SchedulingFailureReport

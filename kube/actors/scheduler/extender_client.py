@@ -1,6 +1,5 @@
 """Sends the scheduler's requests to extenders, over HTTP or HTTPS."""
 
-import asyncio
 import ssl
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +9,7 @@ import aiohttp
 
 from kube.apimachinery.time import duration_seconds
 from kube.base.outgoing.connections import create_plain_session
+from kube.base.unpatched import asyncio
 from kube.client.kubeconfig.connection import Connection
 from kube.client.tls import create_tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig

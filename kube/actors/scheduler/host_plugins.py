@@ -1,6 +1,5 @@
 """Puts users' scheduler plugins behind the boundary for the host's code, and checks their results."""
 
-import asyncio
 import math
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
@@ -14,6 +13,7 @@ import numpy as np
 from kube.base.callbacks import call_host_function
 from kube.base.concurrency.host_tasks import call_in_host_task
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.health.evidence import read_time, register_part
 from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, Ledger
 from kube.health.locations import describe_error, describe_wait

@@ -1,6 +1,5 @@
 """The scheduler's API writes: pod conditions, nominated nodes, and the deletion of preemption victims."""
 
-import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -13,6 +12,7 @@ from kube.apimachinery.errors import ApiError, is_not_found, is_uid_mismatch
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import time_from_unix_seconds
+from kube.base.unpatched import asyncio
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key

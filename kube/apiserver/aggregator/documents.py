@@ -3,7 +3,6 @@
 Source of the semantics: kube-aggregator's pkg/controllers/openapi and openapiv3.
 """
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from hashlib import sha512
 from typing import TYPE_CHECKING, Final
@@ -18,6 +17,7 @@ from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.http.messages import HttpResponse, text_response
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.base.concurrency.offload import compute_in_thread
+from kube.base.unpatched import asyncio
 
 if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion

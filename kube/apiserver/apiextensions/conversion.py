@@ -4,7 +4,6 @@ Each version has a storage wrapper that converts objects to and from the storage
 validation and defaulting thus see the version that the client requested, as upstream.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final, Protocol
@@ -34,6 +33,7 @@ from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.unpatched import asyncio
 
 MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of events per watch that may be queued for conversion."""

@@ -3,7 +3,6 @@
 Source of the semantics: k8s.io/apiserver/plugin/pkg/audit (buffered, webhook); the page "Auditing".
 """
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
@@ -14,6 +13,7 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 
 MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of queued events. Further events are dropped and an error is logged."""

@@ -3,7 +3,6 @@
 Source of the semantics: plugin/pkg/authenticator/token/oidc, and OpenID Connect Discovery 1.0.
 """
 
-import asyncio
 import math
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
@@ -22,6 +21,7 @@ from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 
 WELL_KNOWN: Final = "/.well-known/openid-configuration"
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0

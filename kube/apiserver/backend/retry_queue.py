@@ -3,13 +3,13 @@
 If all of them retried at once, only one would succeed in each round, and n updates would take n²/2 attempts.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Hashable
 from contextlib import ExitStack, asynccontextmanager
 from typing import Final
 from weakref import WeakValueDictionary
 
 from kube.base.concurrency.backpressure import Backlog
+from kube.base.unpatched import asyncio
 
 MAX_UNQUEUED_ATTEMPTS: Final = 2
 """An occasional conflict is retried immediately."""

@@ -5,7 +5,6 @@ Each step is a direct call into admission, the registry or storage. Potentially 
 pkg/registry/generic/registry.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Sequence
 from typing import Final
@@ -49,6 +48,7 @@ from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVersion
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.offload import offload
+from kube.base.unpatched import asyncio
 from kube.client.leaderelection.elector import current_elector, set_current_elector
 from kube.store.errors import RequestTooLargeError
 

@@ -7,7 +7,6 @@ start-cluster-authentication-info-controller). Every step is idempotent: existin
 missing objects are added.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import ExitStack, asynccontextmanager
 from functools import partial
@@ -37,6 +36,7 @@ from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_rbac_objects, reconcile
 from kube.apiserver.bootstrap import kubernetes_service as kubernetes
 from kube.apiserver.flowcontrol import default_objects as flow_control
+from kube.base.unpatched import asyncio
 from kube.client.interface import ObjectList, Request, RequestOptions
 from kube.client.typed import TypedClient
 

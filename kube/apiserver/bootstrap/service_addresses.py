@@ -4,7 +4,6 @@ manual deletion or an upgrade.
 Unlike upstream, this controller scans everything only at startup, and then checks only what changes.
 """
 
-import asyncio
 import contextvars
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -38,6 +37,7 @@ from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.timers import Timer, TimerScheduler
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.client.events import WARNING, EventNameGenerator, build_object_reference
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError

@@ -1,6 +1,5 @@
 """Creates the objects that every cluster has when the API server starts, and recreates them if they are deleted."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from typing import Final
@@ -14,6 +13,7 @@ from kube.apiserver.http.address import PLACEHOLDER_IP
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import StoreError
 
 REPAIR_INTERVAL_SECONDS: Final = 10.0

@@ -2,13 +2,13 @@
 for any store.
 """
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import LeaseNotFoundError, NoSpaceError, StoreError
 from kube.store.kv import Store
 

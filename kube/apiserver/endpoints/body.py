@@ -4,7 +4,6 @@ Source of the semantics: the create, update and delete handlers of k8s.io/apiser
 and KEP-2885 for unknown and repeated fields.
 """
 
-import asyncio
 from functools import partial
 from typing import Any, Final
 
@@ -34,6 +33,7 @@ from kube.apiserver.registry.errors import (
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import compute_in_thread, offload
+from kube.base.unpatched import asyncio
 from kube.client.interface import Patch
 
 MAX_YAML_BYTES_ON_LOOP: Final = 4 * 1024

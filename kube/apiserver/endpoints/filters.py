@@ -5,7 +5,6 @@ k8s.io/apiserver/pkg/server's DefaultBuildHandlerChain. In-process components sk
 backend directly.
 """
 
-import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -63,6 +62,7 @@ from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.offload import offload
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
+from kube.base.unpatched import asyncio
 
 if TYPE_CHECKING:
     from kube.apiserver import cors

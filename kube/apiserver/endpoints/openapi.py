@@ -5,7 +5,6 @@ The documents come from `kube.api.openapi`. Source of the semantics: KEP-2896 an
 handlers.
 """
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
@@ -21,6 +20,7 @@ from kube.apimachinery.errors import not_acceptable
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, Later, first_query_value
 from kube.base.concurrency.offload import compute_in_thread
+from kube.base.unpatched import asyncio
 
 V3_PREFIX: Final = "/openapi/v3"
 _V2_TYPES: Final = (JSON, V2_PROTOBUF_ACCEPTED, V2_PROTOBUF)

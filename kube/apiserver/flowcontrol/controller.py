@@ -4,7 +4,6 @@ A request needs a free seat (concurrency slot) at its priority level. The config
 watch caches when they change.
 """
 
-import asyncio
 import time
 from collections.abc import Iterator, Sequence
 from typing import Final, TypeVar
@@ -28,6 +27,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 
 T = TypeVar("T")

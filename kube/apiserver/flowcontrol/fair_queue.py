@@ -5,10 +5,11 @@ request joins the shortest queue of its flow. The queue whose requests have run 
 first (start-time fair queuing).
 """
 
-import asyncio
 from collections import deque
 from hashlib import sha256
 from typing import Final
+
+from kube.base.unpatched import asyncio
 
 _ESTIMATED_REQUEST_SECONDS: Final = 0.003
 """The estimated duration of a request that has not finished yet."""

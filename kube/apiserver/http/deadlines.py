@@ -1,10 +1,11 @@
 """Lets code that a write request calls suspend that request's timeout."""
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
+
+from kube.base.unpatched import asyncio
 
 WRITE_TIMEOUT: Final[ContextVar[asyncio.Timeout | None]] = ContextVar("write timeout", default=None)
 """The default timeout of the current write request, or None if the client has set its own timeout."""

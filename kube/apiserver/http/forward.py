@@ -4,7 +4,6 @@ Any method is supported, as are streaming responses and upgrades. Each request u
 is closed when the client disconnects.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import suppress
 from functools import partial
@@ -24,6 +23,7 @@ from kube.apiserver.http.messages import (
 )
 from kube.apiserver.http.upgrade import background_receive_loop, upgrade_to_raw_stream
 from kube.base.streams import write_and_drain
+from kube.base.unpatched import asyncio
 
 if TYPE_CHECKING:
     from kube.base.wire.channels import SpdyTransport

@@ -1,6 +1,5 @@
 """The HTTP request and response types used by handlers."""
 
-import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from itertools import chain
@@ -16,6 +15,7 @@ from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import offload
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 
 MAX_REQUEST_TARGET_BYTES: Final = 256 * 1024

@@ -1,6 +1,5 @@
 """Upgrades connections to WebSocket or SPDY. SPDY may also be tunneled inside a WebSocket."""
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
@@ -9,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.apimachinery.errors import bad_request
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.base.streams import write_and_drain
+from kube.base.unpatched import asyncio
 from kube.base.wire.channels import SpdyTransport, TcpPipe
 
 if TYPE_CHECKING:

@@ -1,6 +1,5 @@
 """WebSocket support, built on aiohttp. The server only imports this module on the first upgrade."""
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
@@ -9,6 +8,7 @@ from typing import Final
 from aiohttp import web
 
 from kube.apiserver.http.messages import HttpRequest, HttpStream, UpgradableConnection
+from kube.base.unpatched import asyncio
 
 _HEARTBEAT_SECONDS: Final = 60.0
 """The interval between pings that check whether a watch client is still connected."""

@@ -1,9 +1,10 @@
 """Limits what a stream's connection buffers for a client that does not read."""
 
-import asyncio
 import socket
 from contextlib import suppress
 from typing import Final
+
+from kube.base.unpatched import asyncio
 
 _TRANSPORT_BYTES: Final = 4 * 1024
 """A stream is congested when more than this is waiting in the transport. The default for TLS is 512 KiB."""

@@ -1,11 +1,11 @@
 """Checks the store's health and size. The store is queried only on demand, not periodically."""
 
-import asyncio
 import math
 from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
+from kube.base.unpatched import asyncio
 from kube.store.errors import StoreError
 from kube.store.kv import Store
 

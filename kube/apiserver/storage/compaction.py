@@ -4,12 +4,12 @@
 - By size: the oldest revisions are dropped when an in-process store's history exceeds its memory limit.
 """
 
-import asyncio
 from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import Code, CompactedError, StoreError
 from kube.store.kv import Store
 

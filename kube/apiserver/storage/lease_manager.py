@@ -6,7 +6,6 @@ k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go.
 Unlike upstream, the oldest objects are deleted early if there are too many.
 """
 
-import asyncio
 from collections import deque
 from typing import Final
 
@@ -14,6 +13,7 @@ import msgspec
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import LeaseNotFoundError, StoreError
 from kube.store.kv import LeaseOperations
 

@@ -2,13 +2,13 @@
 reported to backpressure.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 
 from kube.base.clock import Clock, get_time_function_for_metrics
 from kube.base.concurrency.backpressure import PendingWrites
 from kube.base.metrics import Counter, Histogram, MetricFamily, Metrics, Reading
+from kube.base.unpatched import asyncio
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
 _BUCKETS: Final = (

@@ -5,7 +5,6 @@ An in-process store updates the cache before a change becomes visible to readers
 has to wait for the cache.
 """
 
-import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
@@ -21,6 +20,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import Routine, get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import CompactedError, CorruptError, StoreError
 from kube.store.kv import WatchBatch, WatchStream
 

@@ -2,7 +2,6 @@
 in a simulation.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from math import inf
@@ -12,6 +11,7 @@ from msgspec import Struct
 
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import Cancellable, TimerSource
+from kube.base.unpatched import asyncio
 from kube.client.interface import WatchHandle, WatchSink
 
 T = TypeVar("T")

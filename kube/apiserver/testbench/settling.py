@@ -1,6 +1,5 @@
 """Waits until writes to a cluster have stopped."""
 
-import asyncio
 from collections import Counter
 from typing import Final
 
@@ -8,6 +7,7 @@ from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.interception import ApiRequestInterceptor
 from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest
 from kube.base.durations import Span, parse_positive_duration
+from kube.base.unpatched import asyncio
 
 _MAX_REPORTED_WRITES: Final = 10
 

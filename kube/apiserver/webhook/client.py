@@ -4,7 +4,6 @@ If a server hangs, redirects or sends too much data, the caller gets an Outgoing
 are unaffected.
 """
 
-import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from importlib import import_module
@@ -32,6 +31,7 @@ from kube.apiserver.webhook.target import (
 from kube.apiserver.webhook.tls import TlsContextCache
 from kube.base.metrics import Metrics
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.client.http.metrics import RestMetrics
 
 if TYPE_CHECKING:

@@ -2,13 +2,13 @@
 link-local or unspecified address.
 """
 
-import asyncio
 import socket
 from collections.abc import Iterable
 
 from aiohttp.abc import AbstractResolver, ResolveResult
 
 from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local_or_unspecified, is_localhost_name
+from kube.base.unpatched import asyncio
 
 
 class AddressFilteringDNSResolver(AbstractResolver):

@@ -7,7 +7,6 @@ them further; the module ``backpressure`` decides which.
 A task holds nothing after it has passed a checkpoint, so requests that depend on each other can't deadlock.
 """
 
-import asyncio
 import math
 import time
 from collections import OrderedDict
@@ -20,6 +19,7 @@ from weakref import WeakValueDictionary
 from msgspec import Struct
 
 from kube.base.concurrency.cost import SLICE, items_per_time_slice
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

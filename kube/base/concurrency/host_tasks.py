@@ -3,7 +3,6 @@
 This is the asynchronous half of the boundary in ``kube.base.callbacks``.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
 from typing import Any, Final, TypeVar
@@ -11,6 +10,7 @@ from typing import Any, Final, TypeVar
 from kube.base.callbacks import to_exception
 from kube.base.concurrency.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

@@ -4,7 +4,6 @@ A computation reports its cost with `cost.charge_loop_work_budget`. If it exceed
 a thread. It must therefore have no side effects, and the objects that it reads must not change.
 """
 
-import asyncio
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
@@ -22,7 +21,7 @@ from kube.base.concurrency.cost import (
     TooSlowForLoopError,
 )
 from kube.base.on_demand import import_packages
-from kube.base.unpatched import time
+from kube.base.unpatched import asyncio, time
 
 T = TypeVar("T")
 Values = TypeVarTuple("Values")

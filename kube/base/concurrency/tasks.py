@@ -1,11 +1,11 @@
 """Manages asyncio tasks. Each task has an owner, which names it, handles its exceptions and cancels it."""
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
 from typing import Any, Final, Self, TypeVar
 
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

@@ -1,6 +1,5 @@
 """Many timers on any `Clock`, with only one sleeping task."""
 
-import asyncio
 import heapq
 import itertools
 import math
@@ -11,6 +10,7 @@ from typing import Any, Final
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 
 _COMPACT_THRESHOLD: Final = 64
 """Cancelled timers are removed from the heap once there are more than this many and they fill over half of it."""

@@ -4,11 +4,12 @@ The loop stops running a container's callbacks when the container is killed. Cod
 the rest of the cluster must therefore run outside of it, or it could stop while it holds a lock.
 """
 
-import asyncio
 from collections.abc import Awaitable
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any, Final, TypeVar
+
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

@@ -1,6 +1,5 @@
 """Pools of HTTP connections, direct or through a proxy. This module is slow to import, because aiohttp takes 0.2 s."""
 
-import asyncio
 import encodings.idna  # noqa: F401  # or else getaddrinfo would import it in a worker thread
 import selectors
 import socket
@@ -18,6 +17,7 @@ from yarl import URL
 
 from kube.base.outgoing.errors import format_connection_error
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

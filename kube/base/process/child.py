@@ -6,7 +6,6 @@ runs a cluster. Python's subprocess module avoids copying the process by using v
 It also works on Windows' selector loop, where asyncio can't start processes. On Windows, only ``write_input`` can write to stdin.
 """
 
-import asyncio
 import os
 import subprocess
 import sys
@@ -17,6 +16,7 @@ from contextlib import suppress
 from typing import IO, Any, cast
 
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 
 if sys.platform == "win32":
     from kube.base.process import windows_jobs

@@ -4,7 +4,6 @@ One interface covers two protocols: SPDY/3.1, in which the client opens channels
 WebSocket protocols, in which each message starts with a channel number.
 """
 
-import asyncio
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -12,6 +11,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kube.base.streams import write_and_drain
+from kube.base.unpatched import asyncio
 from kube.base.wire.spdy import (
     DataFrameChunk,
     GoAway,

@@ -4,12 +4,12 @@ A host program can replace ``ssl.SSLContext``, as the package truststore does. E
 system's CAs, and any of them could make a stranger an administrator.
 """
 
-import asyncio
 import ssl
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from kube.base.cache import LruCache
+from kube.base.unpatched import asyncio
 from kube.base.wire import pem
 
 _REMEMBERED_CLIENTS: Final = 1024

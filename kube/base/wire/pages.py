@@ -4,10 +4,11 @@ aiohttp is not used, because the store must serve these pages on its gRPC port, 
 start without importing it.
 """
 
-import asyncio
 from collections.abc import Callable
 from http import HTTPStatus
 from typing import Final, NamedTuple, cast
+
+from kube.base.unpatched import asyncio
 
 TEXT: Final = "text/plain; charset=utf-8"
 JSON: Final = "application/json"

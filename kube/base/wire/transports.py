@@ -4,8 +4,9 @@ If ``close`` is called on a TLS transport that is already closing, asyncio detac
 A later ``abort`` then does nothing or, depending on the patch release of Python, raises AttributeError.
 """
 
-import asyncio
 from contextlib import suppress
+
+from kube.base.unpatched import asyncio
 
 
 def close_transport(transport: asyncio.Transport | None) -> None:

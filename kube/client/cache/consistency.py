@@ -5,7 +5,6 @@ The behavior follows pkg/controller/util/consistency (KEP-5647). Upstream, each 
 writes. Here the transport records them, so no write is missed.
 """
 
-import asyncio
 from collections.abc import Callable, Coroutine, Mapping
 from contextvars import ContextVar
 from functools import partial
@@ -18,6 +17,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.concurrency.backpressure import get_backpressure
+from kube.base.unpatched import asyncio
 from kube.client.cache.lister import Lister
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink

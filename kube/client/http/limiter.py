@@ -1,11 +1,12 @@
 """Limits a client's concurrent requests, and thereby its connections."""
 
-import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Hashable
 from contextlib import asynccontextmanager
 from contextvars import ContextVar
 from typing import Final
+
+from kube.base.unpatched import asyncio
 
 MAX_REQUESTS: Final = 64
 """The limit for each class of requests; see ``classify_request``."""

@@ -4,7 +4,6 @@ Implements the client.authentication.k8s.io/v1 API. The error messages match cli
 ``plugin/pkg/client/auth/exec``.
 """
 
-import asyncio
 import os
 import sys
 from collections.abc import Mapping
@@ -16,6 +15,7 @@ import msgspec
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.clock import Clock
 from kube.base.process.child import communicate_or_kill, create_subprocess
+from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import Connection, ExecConfig
 

@@ -5,7 +5,6 @@ polling it, and a leader that has lost the Lease can be elected again. ``LeaderG
 component's writes as soon as another candidate could be the leader, even if the process was suspended.
 """
 
-import asyncio
 from collections.abc import Callable, Container, Coroutine, Sequence
 from contextvars import ContextVar
 from typing import Any, Final
@@ -21,6 +20,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.concurrency.timers import TimerScheduler
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.client.events import NORMAL, EventRecorder
 from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
 from kube.client.leaderelection.candidate import JITTER, ElectionConfig, LeaseCandidateState

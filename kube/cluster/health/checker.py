@@ -1,11 +1,11 @@
 """Runs all health checks of a cluster. They write nothing, and need no quorum."""
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.terminal import to_printable
+from kube.base.unpatched import asyncio
 from kube.cluster.health import components, host
 from kube.cluster.health.interface import CheckedCluster
 from kube.cluster.health.objects import ObjectChecker

@@ -1,6 +1,5 @@
 """Checks what the cluster shares with its host program: the event loop, threads, descriptors, memory and disk."""
 
-import asyncio
 import shutil
 import sys
 import tempfile
@@ -16,6 +15,7 @@ from kube.base.on_demand import import_packages
 from kube.base.process import descriptors
 from kube.base.process.machine_size import get_machine_memory
 from kube.base.process.usage import read_resident_bytes
+from kube.base.unpatched import asyncio
 from kube.cluster.config import ClusterConfig
 from kube.health.blocked_loop import BlockedLoopReporter, judge_probes
 from kube.health.ledger import BACKLOG_SECONDS, Entry, Ledger
@@ -46,7 +46,9 @@ class HostChecker:
             self._pending = self._tasks.start(run_in_thread(self._check_resources), name="host")
             self._pending_since = loop.time()
             await wait_for_task(self._pending, _THREAD_SECONDS)
-        while not self._watcher.list_probes() and loop.time() < self._pending_since + _THREAD_SECONDS:  # noqa: ASYNC110  # a new watcher's thread
+        while (
+            not self._watcher.list_probes() and loop.time() < self._pending_since + _THREAD_SECONDS
+        ):  # a new watcher's thread
             await asyncio.sleep(0.001)
         judge_probes(self._watcher.list_probes(), event_loop)
         pool = ledger.open_entry("host", "thread pool")

@@ -1,6 +1,5 @@
 """Owns what a running cluster needs for its health checks, and starts each piece when it is first needed."""
 
-import asyncio
 import errno
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -13,6 +12,7 @@ from kube.base.clock import StallTolerantClock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import describe_shortage
+from kube.base.unpatched import asyncio
 from kube.health.blocked_loop import BlockedLoopReporter
 from kube.health.evidence import Evidence
 from kube.health.ledger import Health, HealthCheck

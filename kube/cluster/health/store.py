@@ -1,10 +1,10 @@
 """Checks that the store serves reads and finishes writes, and the state of each of its members."""
 
-import asyncio
 from typing import TYPE_CHECKING, Final, cast
 
 from kube.actors.runtime.system import ActorSystem
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
+from kube.base.unpatched import asyncio
 from kube.cluster.component_checks import check_endpoint, check_member
 from kube.health.ledger import BACKLOG_SECONDS, GRACE_SECONDS, Entry, Ledger, WaitTracker
 from kube.store.errors import StoreError

@@ -1,6 +1,5 @@
 """Reacts to the other control planes on a shared store: to those that end, and those that take over a node."""
 
-import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -9,6 +8,7 @@ from typing import Final
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.cluster.membership.restart import RestartCleanup
 from kube.cluster.nodes import ClusterNodes
 from kube.cluster.ownership.control_planes import (

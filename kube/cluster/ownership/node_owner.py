@@ -2,7 +2,6 @@
 the Node names their process.
 """
 
-import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -21,6 +20,7 @@ from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError
 from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
 from kube.base.process.pids import has_process_exited, unique_process_id
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.cluster.ownership import stale_status
 from kube.kubelet.node.status import LEASE_NAMESPACE

@@ -5,7 +5,6 @@ ctr --namespace k8s.io containers ls``. CNI plugins give each pod a link to the 
 CIDR, and host ports.
 """
 
-import asyncio
 import json
 import os
 import shutil
@@ -16,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.cri.containerd.pause_image import PAUSE, has_static_busybox, write_pause_image
 from kube.cri.host import programs
 from kube.cri.interface import RuntimeServiceError

@@ -3,7 +3,6 @@
 This process listens on the node's localhost and forwards connections to the same port on the host.
 """
 
-import asyncio
 import ipaddress
 import socket
 import sys
@@ -11,6 +10,7 @@ from urllib.parse import urlsplit
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.relay import start_proxy_task
 
 assert sys.platform == "linux", "only Linux has namespaces"

@@ -3,7 +3,6 @@
 Modelled on k8s.io/cri-client, and on pkg/kubelet/kuberuntime for labels and messages.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from math import ceil
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import duration_from_seconds
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.cri.containerd.client import REQUEST_SECONDS, ContainerdClient, CRICallError
 from kube.cri.containerd.events import POD_UID, ContainerEvents
 from kube.cri.containerd.fields import (

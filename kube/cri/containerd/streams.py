@@ -3,7 +3,6 @@
 The runtime has an HTTP server for streams. For each stream, CRI returns a URL that can be used once.
 """
 
-import asyncio
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
@@ -12,6 +11,7 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import decode_first_protobuf_field
 from kube.cri.containerd.runtime import CRIRuntime

@@ -1,6 +1,5 @@
 """Adds an image to the store, fetching and unpacking its missing layers concurrently."""
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from functools import partial
@@ -11,6 +10,7 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 from kube.cri.images.documents import ImageConfigDocument, ImageError
 from kube.cri.images.download import Received
 from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name_from_diff_id

@@ -1,6 +1,5 @@
 """The image store of a node. Several nodes on one machine may share its directory."""
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,6 +9,7 @@ import msgspec
 
 from kube.api.helpers.images import ImageName, parse_image_name
 from kube.base.clock import Clock, SystemClock
+from kube.base.unpatched import asyncio
 from kube.cri.images.archive import open_archive, qualify_image_name
 from kube.cri.images.documents import (
     Descriptor,

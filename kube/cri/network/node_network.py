@@ -5,7 +5,6 @@ Each node has a veth link to a dedicated network namespace, called the router. T
 modified. If a node is killed, the kernel removes its link and all routes that use it.
 """
 
-import asyncio
 import ipaddress
 import json
 import os
@@ -17,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.cri.address_pool import RESERVED
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network import links, outbound, outbound_packets

@@ -5,12 +5,12 @@ the host needs no configuration. The router redirects outbound connections to th
 them. External servers therefore see the host as the client.
 """
 
-import asyncio
 import socket
 import struct
 from typing import Final
 
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.network.outbound_packets import DEVICE
 from kube.cri.relay import Streams
 

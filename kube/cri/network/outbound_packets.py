@@ -4,7 +4,6 @@ The router is the network namespace that connects the nodes. Its default route l
 resends each packet from a host socket and relays the replies. Servers therefore see the host as the client.
 """
 
-import asyncio
 import socket
 import struct
 from collections.abc import Iterable
@@ -12,6 +11,7 @@ from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
+from kube.base.unpatched import asyncio
 from kube.cri.network.packets import (
     ECHO_REPLY_TYPES,
     ECHO_REQUEST_TYPES,

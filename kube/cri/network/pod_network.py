@@ -1,12 +1,12 @@
 """Connects the pods of one node: each has a network namespace and a link to the node, which routes its packets."""
 
-import asyncio
 import ipaddress
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.unpatched import asyncio
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import PortMapping, RuntimeServiceError
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces

@@ -5,7 +5,6 @@ host. This setup requires root. Each process uses its own VXLAN network identifi
 can share a host.
 """
 
-import asyncio
 import ipaddress
 import re
 import socket
@@ -16,6 +15,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
 from kube.base.process.child import communicate_or_kill
+from kube.base.unpatched import asyncio
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.network.links import unreachable_route_command
 

@@ -5,7 +5,6 @@ in CRI format, and its exit code to a file. Clients reach the process's input an
 socket ``attach``.
 """
 
-import asyncio
 import json
 import os
 from asyncio.subprocess import DEVNULL
@@ -16,6 +15,7 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from kube.base.process.forks import close_descriptor, close_in_forks
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
 from kube.cri.machine import NodeLinuxNamespaces

@@ -1,6 +1,5 @@
 """Tracks one container: its saved record, its termination, and the exit code from conmon."""
 
-import asyncio
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -11,6 +10,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records

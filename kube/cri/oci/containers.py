@@ -1,6 +1,5 @@
 """Manages the containers of one node and implements the CRI container calls."""
 
-import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Final
@@ -11,6 +10,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageConfig, ImageRootfsProvider
 from kube.cri.interface import (
     ContainerConfig,

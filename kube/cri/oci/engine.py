@@ -1,6 +1,5 @@
 """Runs the container engine, crun or runc, inside a node's Linux namespaces."""
 
-import asyncio
 import itertools
 import shutil
 from asyncio.subprocess import DEVNULL, PIPE
@@ -13,6 +12,7 @@ from typing import Any, Final
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import Process
 from kube.base.process.pids import kill_group
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.machine import NodeCommandError, NodeLinuxNamespaces
 from kube.cri.oci import specifications
@@ -177,7 +177,9 @@ async def _shield_until_started(folder: Path, run: Coroutine[Any, Any, int]) -> 
 async def _wait_for_pid_file(folder: Path, has_engine_exited: Callable[[], bool]) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(_PID_FILE_TIMEOUT):
-            while not _read_if_exists(folder / "pid") and not has_engine_exited():  # noqa: ASYNC110  # a file has no event to wait for
+            while (
+                not _read_if_exists(folder / "pid") and not has_engine_exited()
+            ):  # a file has no event to wait for
                 await asyncio.sleep(0.01)
 
 

@@ -1,10 +1,10 @@
 """Runs a command in a container and collects its output."""
 
-import asyncio
 from collections.abc import Mapping
 from typing import Any, Final
 
 from kube.base.process.child import Process
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ExecSyncResponse, ExecTimeoutError
 from kube.cri.oci.engine import OciRuntimeCli
 

@@ -2,7 +2,6 @@
 ``kube.cri.node_runtime``).
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Final
 import msgspec
 
 from kube.base.chance import SeededRandom
+from kube.base.unpatched import asyncio
 from kube.cri.host import programs
 from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.images.image_root import ImageConfig

@@ -1,6 +1,5 @@
 """The runtime ``oci``: the pods of one node, with their sandboxes and containers."""
 
-import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final
@@ -10,6 +9,7 @@ from msgspec.structs import replace
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     NO_STATUS,

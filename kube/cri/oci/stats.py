@@ -3,7 +3,6 @@
 The metrics match cAdvisor's. As in cAdvisor, disk usage is measured at most once a minute.
 """
 
-import asyncio
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
@@ -11,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.cri.disk_usage import measure_disk_usage
 from kube.cri.interface import ContainerState, SandboxState
 from kube.cri.machine import NodeLinuxNamespaces

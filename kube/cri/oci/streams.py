@@ -1,6 +1,5 @@
 """Logs, exec, attach and port forwarding for real containers."""
 
-import asyncio
 import os
 import socket
 from asyncio.subprocess import PIPE
@@ -12,6 +11,7 @@ from typing import Final
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import Process
+from kube.base.unpatched import asyncio
 from kube.cri.detached_exec import DetachedExecs
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket

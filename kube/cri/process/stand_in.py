@@ -4,7 +4,6 @@ The container itself runs a small shell script as PID 1, so that the pod has its
 passes the coroutine's output and exit code on to the container's log and status.
 """
 
-import asyncio
 import socket
 from contextlib import ExitStack, suppress
 from typing import Final
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.reserve_guard import GuardedListener
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
 from kube.cri.log_file import GAP_NOTICE

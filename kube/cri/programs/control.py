@@ -4,7 +4,6 @@ Each connection carries one line of JSON in each direction. A random token ident
 user of the machine can connect. The token ends with the container.
 """
 
-import asyncio
 import json
 import secrets
 import socket
@@ -17,6 +16,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process import descriptors
 from kube.base.process.forks import close_in_forks, close_listeners_in_forks
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.interface import Mount
 from kube.cri.programs.ports import LOOPBACK
 

@@ -1,11 +1,11 @@
 """The log of a container's program."""
 
-import asyncio
 import threading
 from collections.abc import Callable
 from typing import Final, Literal
 from weakref import WeakSet
 
+from kube.base.unpatched import asyncio
 from kube.cri.programs.log_files import MAX_CHUNK_LINES, MAX_FILES, KeptFile, LogFiles
 from kube.cri.streaming import LogLine
 

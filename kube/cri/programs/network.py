@@ -1,6 +1,5 @@
 """The network of pods whose programs run on the host."""
 
-import asyncio
 import errno
 import os
 import re
@@ -10,6 +9,7 @@ from typing import NamedTuple
 from kube.api.types.core_v1 import Pod, Service
 from kube.api.validation.checks import parse_ip
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
 from kube.cri.programs.listening_sockets import select_listening

@@ -1,6 +1,5 @@
 """Shows the user what programs write: their failures always, and every line on request."""
 
-import asyncio
 from collections import deque
 from collections.abc import Callable
 from contextvars import Context
@@ -13,6 +12,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, Checked, get_logger
 from kube.base.recent_output import RECORDERS
 from kube.base.terminal import BackgroundStderr, to_printable
+from kube.base.unpatched import asyncio
 from kube.health.evidence import record_traceback
 
 _TRACEBACK: Final = b"Traceback (most recent call last):"

@@ -1,6 +1,5 @@
 """Starts host programs for containers, and stops them when the container, the cluster or this process stops."""
 
-import asyncio
 import os
 import shutil
 import sys
@@ -14,6 +13,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.host_tasks import STOP_SECONDS, HostTaskOwner, wait_for_tasks
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RESTART_POLICY, ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs.capacity import RequestTotal
 from kube.cri.programs.context import ContainerContext, MountedPaths, PodProcessLaunchHooks

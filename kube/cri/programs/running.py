@@ -1,6 +1,5 @@
 """The state of running programs and of their pods."""
 
-import asyncio
 import os
 import signal
 from collections.abc import Awaitable, Callable, Sequence
@@ -14,6 +13,7 @@ from kube.base.concurrency.host_tasks import STOP_SECONDS, abort_tasks
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.pids import kill_group
+from kube.base.unpatched import asyncio
 from kube.cri.detached_exec import DetachedExecs
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs.listeners import can_list_listeners, is_session_listening

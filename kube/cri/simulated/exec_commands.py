@@ -2,12 +2,12 @@
 interpreted, because running them would let pods run any command on the host.
 """
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final, NamedTuple
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, ExecTimeoutError, RuntimeServiceError
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.log import Stream

@@ -1,11 +1,11 @@
 """The per-pod and per-container state of the simulated runtime."""
 
-import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
 
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ContainerStatus, PodSandboxConfig, PodSandboxStatus, PodStatus
 from kube.cri.simulated.behaviour import ALWAYS, ContainerRunBehaviour
 

@@ -4,7 +4,6 @@ A process that runs forever needs no task or timer. A timer is used only for a d
 exit.
 """
 
-import asyncio
 from functools import partial
 from typing import Final
 
@@ -12,6 +11,7 @@ from msgspec.structs import replace
 
 from kube.base.clock import Clock
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.pod import After, SimulatedContainer

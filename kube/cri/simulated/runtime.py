@@ -3,7 +3,6 @@
 The pod's annotations control each container (``kube.cri.simulated.behaviour``).
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -16,6 +15,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, START_ERROR_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.base.version import VERSION
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import (

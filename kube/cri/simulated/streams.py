@@ -1,6 +1,5 @@
 """Scripted logs, exec and attach for simulated containers."""
 
-import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.log_file import GAP_NOTICE
 from kube.cri.simulated.plain_commands import CommandEffects, simulate_command

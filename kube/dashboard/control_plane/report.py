@@ -3,7 +3,6 @@
 The server computes the rates, because it needs them to choose the busiest of thousands of kubelets and watches.
 """
 
-import asyncio
 import math
 from typing import Final
 
@@ -11,6 +10,7 @@ import msgspec
 
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.backend.verbs import VerbDispatcher
+from kube.base.unpatched import asyncio
 from kube.dashboard.control_plane.actors import ActorGroup, ActorSampler
 from kube.dashboard.control_plane.health import HealthReport, abridge_health
 from kube.dashboard.control_plane.store import StoreReport, describe_store

@@ -1,11 +1,11 @@
 """The report's store members. Reading them needs no quorum."""
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
 
+from kube.base.unpatched import asyncio
 from kube.health.ledger import Health
 from kube.store.errors import StoreError
 from kube.store.front import StoreFrontend

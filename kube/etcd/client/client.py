@@ -7,7 +7,6 @@ The client records the IDs, term and newest revision from response headers. If t
 replaced, the client stops sending requests, because its watches and caches hold the old cluster's data.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from functools import partial
@@ -19,6 +18,7 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import Checked, get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.endpoints import Endpoint, EndpointPool
 from kube.etcd.client.errors import (

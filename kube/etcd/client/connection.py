@@ -4,7 +4,6 @@ grpcio is not used, because it hands over at most one message of a stream in eac
 the watch then falls ever further behind the writes. Its calls also cost two to four times as much.
 """
 
-import asyncio
 import struct
 from collections import OrderedDict
 from collections.abc import Callable
@@ -12,6 +11,7 @@ from typing import Final, cast
 from urllib.parse import unquote
 
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
 from kube.etcd.http2 import frames, hpack
 from kube.etcd.http2.frames import ConnectionFault, ErrorCode, Setting

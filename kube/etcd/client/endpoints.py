@@ -1,6 +1,5 @@
 """Connects to etcd's members, and picks them round-robin. Those that failed recently are skipped if possible."""
 
-import asyncio
 import socket
 import ssl
 from collections.abc import Callable
@@ -10,6 +9,7 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.paths import expand_path
+from kube.base.unpatched import asyncio
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.connection import GrpcConnection

@@ -4,12 +4,12 @@ The feed carries every change in its scope, so its revision is valid for watches
 This module does no I/O; the ``watches`` module reads the stream.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store.errors import CompactedError, StoreError
 from kube.store.kv import ALL_KEYS_END, Event, WatchBatch, WatchFilter, WatchSink
 from kube.store.mvcc.watch_index import WatchIndex

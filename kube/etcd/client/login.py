@@ -1,8 +1,8 @@
 """Caches the auth token that etcd issues for a user name and password."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 
+from kube.base.unpatched import asyncio
 from kube.etcd.client.errors import LoginNotNeededError
 
 

@@ -1,6 +1,5 @@
 """Resolves a member's host name without the loop's thread pool, which the host program may keep busy."""
 
-import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -8,6 +7,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 
 from kube.base.concurrency.tasks import wait_for_task
+from kube.base.unpatched import asyncio
 
 _REFRESH_TIMEOUT_SECONDS: Final = 1.0
 

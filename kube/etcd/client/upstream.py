@@ -4,7 +4,6 @@ It yields every change in a key range in order, and never splits the events of o
 disconnect, it resumes on another member.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, Final
@@ -13,6 +12,7 @@ from msgspec import Struct
 
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.client.client import WATCH, EtcdClient
 from kube.etcd.client.endpoints import Endpoint
 from kube.etcd.client.errors import (

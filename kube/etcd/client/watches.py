@@ -4,13 +4,13 @@ The watches share one etcd watch, called a feed, on the whole key prefix or on a
 Watches with ``prev_kv`` share a second feed. A feed runs only while it has subscribers.
 """
 
-import asyncio
 from contextlib import aclosing, suppress
 from typing import Any, NamedTuple
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.client.client import KV, EtcdClient
 from kube.etcd.client.convert import EtcdMessageConverter, Message
 from kube.etcd.client.errors import PermissionDeniedError, UnexpectedError

@@ -5,7 +5,6 @@ member without a data directory sends its peers a random number (its "incarnatio
 remembers a different number, the member refuses to start, like etcd's "has already been bootstrapped".
 """
 
-import asyncio
 import random
 import ssl
 from collections.abc import Callable, Iterable, Mapping
@@ -13,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.etcd.member.standalone import initial_snapshot
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import Hello, MembersResponse, PeerConnectionPurpose, RejectionReason

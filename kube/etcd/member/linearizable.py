@@ -4,11 +4,11 @@ Only one read index request is in flight at a time. All reads that arrive meanwh
 in etcd's ``linearizableReadLoop``.
 """
 
-import asyncio
 from collections.abc import Callable
 
 import msgspec
 
+from kube.base.unpatched import asyncio
 from kube.store.errors import StoreError
 from kube.store.member import Member
 

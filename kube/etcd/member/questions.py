@@ -1,8 +1,8 @@
 """Sends requests to other etcd members, to run an operation on the leader or to get a hash of a member's data."""
 
-import asyncio
 from collections.abc import Callable
 
+from kube.base.unpatched import asyncio
 from kube.etcd.peer.messages import Answer, Ask, Question, deserialize_error
 from kube.store.errors import RequestTimeoutError, StoreError
 

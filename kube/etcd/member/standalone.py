@@ -5,7 +5,6 @@ waits until the local member has applied the leader's read index. Watches are se
 if it is a follower.
 """
 
-import asyncio
 import random
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -13,6 +12,7 @@ from typing import Any
 import msgspec
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.etcd.member.forwarding import ProposalForwarder, handle_forwarded_batch
 from kube.etcd.member.linearizable import LinearizableReads
 from kube.etcd.member.questions import PeerRequestClient

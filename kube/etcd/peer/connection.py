@@ -1,10 +1,10 @@
 """A connection to a peer. It splits the received bytes into frames, and passes them to a ``ConnectionEventHandler``."""
 
-import asyncio
 from collections.abc import Callable
 from typing import Protocol, cast
 
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 from kube.base.wire.transports import close_transport
 from kube.etcd.peer.frames import (
     MAX_FRAME_BYTES,

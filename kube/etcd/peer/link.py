@@ -1,6 +1,5 @@
 """The outbound connection to a peer, which reconnects whenever it is lost."""
 
-import asyncio
 import random
 import ssl
 from collections.abc import Callable
@@ -10,6 +9,7 @@ import msgspec
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import HandshakeRejection, Hello, RejectionReason

@@ -5,7 +5,6 @@ for receiving. Pings twice a second detect broken connections that the OS does n
 a separate connection.
 """
 
-import asyncio
 import random
 import ssl
 from collections.abc import Callable, Sequence
@@ -16,6 +15,7 @@ import msgspec
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import (

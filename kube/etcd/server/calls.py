@@ -5,7 +5,6 @@ A call that is malformed, too large, timed out or failed ends with an error stat
 other calls continue.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from functools import partial
@@ -16,6 +15,7 @@ from msgspec import Struct
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.http2.connection import Connection
 from kube.etcd.http2.frames import ErrorCode
 from kube.etcd.http2.hpack import Headers, encode

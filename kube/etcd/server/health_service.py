@@ -1,8 +1,8 @@
 """gRPC's health service (``grpc.health.v1``). As in etcd, the whole server is healthy while there is a leader."""
 
-import asyncio
 from collections.abc import Callable
 
+from kube.base.unpatched import asyncio
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.service import GrpcService

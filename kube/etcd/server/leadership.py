@@ -1,11 +1,11 @@
 """Checks regularly whether there is a leader, for calls that need one and for the health service."""
 
-import asyncio
 from typing import Final
 
 from google.protobuf.message import Message
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import GrpcMethod, GrpcRequestHeaders, RpcAdmissionHook, StreamingCall
 from kube.store.errors import LearnerError, NoLeaderError, StoreError

@@ -1,9 +1,9 @@
 """etcd's Maintenance service: status, alarms, hashes, snapshots, moving the leader."""
 
-import asyncio
 import re
 from typing import Final
 
+from kube.base.unpatched import asyncio
 from kube.etcd.backup.file import encode_backup, read_backup_size
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall

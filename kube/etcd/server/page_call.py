@@ -1,7 +1,6 @@
 """Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS is on."""
 
-import asyncio
-
+from kube.base.unpatched import asyncio
 from kube.etcd.http2.connection import Connection
 from kube.etcd.http2.frames import ErrorCode
 from kube.etcd.http2.hpack import encode

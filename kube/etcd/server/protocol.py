@@ -4,11 +4,11 @@
 Like etcd, the client port serves both gRPC and plain HTTP requests for health, version and metrics.
 """
 
-import asyncio
 import ssl
 from collections.abc import Callable
 from typing import Final, cast
 
+from kube.base.unpatched import asyncio
 from kube.base.wire.pages import SingleRequestHTTPProtocol
 from kube.base.wire.transports import close_transport
 from kube.etcd.http2.connection import Connection

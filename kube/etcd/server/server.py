@@ -3,7 +3,6 @@
 The server runs on the event loop that created it, starts no threads, and leaves no tasks behind when closed.
 """
 
-import asyncio
 import ipaddress
 import socket
 import ssl
@@ -17,6 +16,7 @@ from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.server.auth_service import AuthService
 from kube.etcd.server.calls import Dispatcher

@@ -8,13 +8,13 @@ then reads the missed events from history, or is cancelled if they have been com
 therefore uses bounded memory and never delays other clients.
 """
 
-import asyncio
 from collections import deque
 from collections.abc import Sequence
 from typing import Final
 
 from kube.base.cache import LruCache
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.convert import to_key_value_message

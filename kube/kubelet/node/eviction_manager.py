@@ -3,7 +3,6 @@
 Semantics: pkg/kubelet/eviction/eviction_manager.go.
 """
 
-import asyncio
 import os
 import sys
 from collections.abc import Awaitable, Callable, Mapping
@@ -12,6 +11,7 @@ from typing import Final
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod
+from kube.base.unpatched import asyncio
 from kube.cri.disk_usage import measure_disk_usage
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import PodSandboxStats

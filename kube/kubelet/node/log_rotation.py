@@ -3,13 +3,13 @@
 Semantics: pkg/kubelet/logs/container_log_manager.go.
 """
 
-import asyncio
 import gzip
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState

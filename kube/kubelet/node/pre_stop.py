@@ -1,11 +1,11 @@
 """Runs each container's preStop hook once, however often the container is told to stop."""
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerStatus
 
 

@@ -1,6 +1,5 @@
 """The state shared by a node's pods: the runtime, the clock, the event recorder and resource accounting."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -9,6 +8,7 @@ from msgspec import Struct
 from kube.api.helpers.qos import GUARANTEED, get_pod_qos_class
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
 from kube.base.clock import Clock, SteadyWallClock
+from kube.base.unpatched import asyncio
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.client.events import NORMAL, WARNING
 from kube.client.typed import TypedClient

@@ -4,7 +4,6 @@ Semantics: pkg/kubelet/pod_workers.go. A pod passes through the stages syncing, 
 that order.
 """
 
-import asyncio
 from collections.abc import Coroutine, Iterator
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final
@@ -16,6 +15,7 @@ from kube.api.types.core_v1 import Pod, PodStatus
 from kube.base.concurrency.backpressure import BACKPRESSURE, get_backpressure
 from kube.base.concurrency.timers import Timer
 from kube.base.on_demand import LazyModule
+from kube.base.unpatched import asyncio
 from kube.cri.simulated.behaviour import has_simulation_annotations
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState

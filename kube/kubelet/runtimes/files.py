@@ -4,7 +4,6 @@ variables, volumes, hooks and probes.
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
 
-import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
@@ -17,6 +16,7 @@ from kube.api.helpers.volume_files import FILES_MISSING
 from kube.api.types.core_v1 import Container, Pod
 from kube.base.clock import LoopClock, get_underlying_clock
 from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, PodStatus
 from kube.kubelet import events
 from kube.kubelet.container import all_containers

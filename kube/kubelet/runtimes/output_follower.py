@@ -1,10 +1,10 @@
 """Passes the logs of real containers to the cluster's ``ProgramOutput``."""
 
-import asyncio
 from contextlib import suppress
 from typing import Final
 
 from kube.base.process.exit_codes import KILLED_EXIT_CODE, TERMINATED_EXIT_CODE
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.log_file import GAP_NOTICE
 from kube.cri.node_runtime import NodeRuntime

@@ -1,8 +1,8 @@
 """The kubelet server of a real node, which also serves log files and host statistics."""
 
-import asyncio
 from pathlib import Path
 
+from kube.base.unpatched import asyncio
 from kube.cri.streaming import StreamingService
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.server.log_files import read_log_path

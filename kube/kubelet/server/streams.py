@@ -4,7 +4,6 @@ Semantics: pkg/kubelet/server, and the checks in pkg/kubelet/kubelet_pods.go. Th
 these methods, and their errors are shown to users.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -14,6 +13,7 @@ from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.serializer import encode
 from kube.base.on_demand import LazyModule
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run, StreamingService, Terminal
 from kube.kubelet.container import all_containers, find_container_status

@@ -1,10 +1,10 @@
 """A node's connection to the API server, which can be cut or delayed to inject faults."""
 
-import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
 from kube.base.clock import Clock, get_timer_scheduler, get_underlying_clock
+from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 

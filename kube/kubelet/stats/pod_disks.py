@@ -4,7 +4,6 @@ Semantics: ``makePodStorageStats`` of pkg/kubelet/stats/helper.go, and
 pkg/kubelet/server/stats/volume_stat_calculator.go.
 """
 
-import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
@@ -12,6 +11,7 @@ from typing import Final
 from msgspec.structs import asdict, replace
 
 from kube.api.types.core_v1 import Pod, Volume
+from kube.base.unpatched import asyncio
 from kube.cri.disk_usage import measure_disk_usage
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.stats.machine import read_filesystem_stats

@@ -1,6 +1,5 @@
 """Keeps a pod from starting unannounced on an empty directory, if its volume has had files."""
 
-import asyncio
 import os
 from contextlib import suppress
 from pathlib import Path
@@ -10,6 +9,7 @@ from kube.api.helpers.volume_files import HAS_FILES, TEMPORARY, describe_missing
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import find_condition
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes, program_directory_name
 

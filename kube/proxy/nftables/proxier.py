@@ -1,6 +1,5 @@
 """The kube-proxy mode that forwards Service traffic with nftables rules."""
 
-import asyncio
 import socket
 import struct
 import sys
@@ -11,6 +10,7 @@ from typing import Final
 
 from kube.base.logging import Routine, get_logger
 from kube.base.process.child import Process
+from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script
 from kube.cri.network.nftables import build_table_update_script as differences

@@ -1,10 +1,11 @@
 """Delays one direction of a forwarded connection, for injected faults."""
 
-import asyncio
 from collections import deque
 from collections.abc import Callable
 from math import inf
 from typing import Final
+
+from kube.base.unpatched import asyncio
 
 RETRY_SECONDS: Final = 0.1
 """How often a partitioned connection checks whether the partition has ended."""

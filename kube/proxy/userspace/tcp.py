@@ -1,6 +1,5 @@
 """Forwards TCP connections."""
 
-import asyncio
 import errno
 import os
 import socket
@@ -15,6 +14,7 @@ from typing import Any, Final, cast
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.forks import close_in_forks
 from kube.base.reserve_guard import must_reject
+from kube.base.unpatched import asyncio
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 from kube.proxy.userspace.delay_line import MAX_HELD_BYTES, RETRY_SECONDS, DelayLine, GetDelay

@@ -1,6 +1,5 @@
 """Forwards UDP packets. Each client has its own socket to its endpoint, so that replies can be routed back."""
 
-import asyncio
 import socket
 from collections.abc import Iterable
 from typing import Any, Final
@@ -8,6 +7,7 @@ from typing import Any, Final
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.process.descriptors import require_free_descriptor
+from kube.base.unpatched import asyncio
 from kube.proxy.endpoints import Address
 from kube.proxy.network import SocketFactory
 from kube.proxy.userspace.tcp import EndpointChooser

@@ -1,6 +1,5 @@
 """Notices that a wait for the end of a pod or a Job can't succeed, because a simulated container never exits."""
 
-import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
@@ -11,6 +10,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery import labels
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import has_condition
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.client.wait import ObjectWaiter
 from kube.cri.simulated.behaviour import has_exit_annotation

@@ -5,7 +5,6 @@ Modelled on k8s.io/cri-streaming/pkg/streaming, and on k8s.io/client-go/tools/re
 version 5.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, Final
@@ -14,6 +13,7 @@ from kube.apimachinery import errors, serializer
 from kube.apimachinery.meta.v1 import Status
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.streams import write_and_drain
+from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport

@@ -1,6 +1,5 @@
 """Waits until a Job has a pod whose log can be followed."""
 
-import asyncio
 from collections.abc import Iterable
 from contextlib import aclosing
 from typing import Any
@@ -12,6 +11,7 @@ from kube.apimachinery import labels
 from kube.apimachinery.meta.accessor import has_condition
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.client.wait import ObjectWaiter, watch_object_states
 from kube.client.watch_retrier import WatchRetrier

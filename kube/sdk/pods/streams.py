@@ -1,6 +1,5 @@
 """The client's interface to pod streams, and forwarding of a local port to a pod."""
 
-import asyncio
 import codecs
 import shlex
 import socket
@@ -16,6 +15,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 from kube.client.interface import Request
 from kube.client.resumable import PendingCalls, ResumableCall

@@ -1,6 +1,5 @@
 """Implements ``PodProgram.serve``."""
 
-import asyncio
 import inspect
 import logging
 import sys
@@ -10,6 +9,7 @@ from typing import Any, Final
 
 from kube.base.acceptor import close_servers
 from kube.base.process.forks import close_in_forks, close_listeners_in_forks
+from kube.base.unpatched import asyncio
 
 _DRAIN_SECONDS: Final = 24 * 3600.0
 """The pod's grace period limits the wait for requests, so the server's own limit must not come first."""

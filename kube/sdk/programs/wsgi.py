@@ -4,7 +4,6 @@ WSGI servers run neither on the host's event loop nor on virtual time, so a2wsgi
 This module adds the parts of PEP 3333 that it lacks.
 """
 
-import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any, Final
@@ -13,6 +12,7 @@ from a2wsgi import WSGIMiddleware
 from a2wsgi.wsgi import WSGIResponder
 
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 
 _EXCHANGE: Final = "kube.exchange"
 

@@ -1,6 +1,5 @@
 """Serves webhooks over TLS, for an API server in another process."""
 
-import asyncio
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -13,6 +12,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.errors import ListenError
 from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.sdk.webhooks.reviews import Reviewer
 
 _MAX_BODY_BYTES: Final = 256 * 1024 * 1024

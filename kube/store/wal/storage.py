@@ -8,7 +8,6 @@ written about twice, and startup reads about twice the snapshot's size. A snapsh
 compaction has made most of the files obsolete.
 """
 
-import asyncio
 import random
 from collections.abc import Callable
 from contextlib import suppress
@@ -18,6 +17,7 @@ from typing import ClassVar
 from msgspec import Struct
 
 from kube.base.logging import get_logger
+from kube.base.unpatched import asyncio
 from kube.store import codec
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 from kube.store.raft.storage import MemoryStorage

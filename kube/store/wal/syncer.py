@@ -1,6 +1,5 @@
 """Runs blocking disk I/O, either in a thread or in simulated time."""
 
-import asyncio
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -8,6 +7,7 @@ from queue import SimpleQueue
 from typing import Any, Protocol, TypeVar
 
 from kube.base.concurrency.offload import wait_for_thread
+from kube.base.unpatched import asyncio
 
 T = TypeVar("T")
 

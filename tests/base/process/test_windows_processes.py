@@ -19,7 +19,7 @@ COMMAND = (sys.executable, "-S", "-c", "print(end='words')")
 
 @pytest.fixture(autouse=True)
 def _windows_without_jobs(monkeypatch):
-    monkeypatch.setattr(asyncio, "ProactorEventLoop", BaseProactorEventLoop, raising=False)
+    monkeypatch.setattr(child.asyncio, "ProactorEventLoop", BaseProactorEventLoop, raising=False)
     monkeypatch.setattr(child, "sys", SimpleNamespace(platform="win32"))
     monkeypatch.setattr(child, "os", SimpleNamespace(name="nt", read=os.read))
     monkeypatch.setattr(child, "windows_jobs", None, raising=False)

@@ -110,7 +110,7 @@ async def test_on_windows_a_reset_closes_the_socket_early_only_on_the_default_lo
     client, _ = await proxy.open()
     with monkeypatch.context() as patch:
         patch.setattr(tcp, "sys", SimpleNamespace(platform="win32"))
-        patch.setattr(asyncio, "ProactorEventLoop", object if is_proactor else Mock, raising=False)
+        patch.setattr(tcp.asyncio, "ProactorEventLoop", object if is_proactor else Mock, raising=False)
         proxy.connection.reset()
     assert client.transport.socket._sock.close.called == is_proactor
 

@@ -3,7 +3,6 @@
 The kernel completes a handshake before the relay sees it, so the decision has to be made in advance.
 """
 
-import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
 from math import inf
@@ -15,6 +14,7 @@ from kube.actors.network.programs.sockets import Mode
 from kube.actors.network.programs.view import ClusterView, Peer
 from kube.actors.network.route_waits import PROPAGATION_SECONDS
 from kube.api.helpers.pods import is_pod_ready
+from kube.base.unpatched import asyncio
 from kube.cri.programs.listeners import can_list_listeners
 from kube.cri.programs.listening_sockets import select_listening
 from kube.cri.programs.network import Address

@@ -1,6 +1,5 @@
 """Cluster DNS and routing for Python processes, whose hook asks at each lookup and connection."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_network
 from typing import Final
@@ -13,6 +12,7 @@ from kube.actors.network.programs.view import ClusterView, Peer
 from kube.actors.network.service_routes import DOMAIN, Route
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache
+from kube.base.unpatched import asyncio
 from kube.cri.programs.listening_sockets import select_listening
 from kube.cri.programs.network import Address, Backend, HostRecord, to_pod_port
 from kube.cri.programs.ports import LOOPBACK, find_bind_error

@@ -1,6 +1,5 @@
 """Resolves a name and a port to the address of a listener."""
 
-import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
@@ -13,6 +12,7 @@ from kube.actors.network.route_waits import PROPAGATION_SECONDS
 from kube.actors.network.service_routes import DOMAIN
 from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache
+from kube.base.unpatched import asyncio
 from kube.cri.programs.network import Address
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod

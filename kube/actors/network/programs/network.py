@@ -1,6 +1,5 @@
 """The pod network with Service listeners, and the actor that keeps it up to date."""
 
-import asyncio
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from typing import Final
@@ -26,6 +25,7 @@ from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.base.concurrency.tasks import TaskOwner
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
 from kube.cri.programs.peers import PeerDirectory

@@ -1,6 +1,5 @@
 """The ValidatingAdmissionWebhook plugin, which calls validating webhooks concurrently."""
 
-import asyncio
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -18,6 +17,7 @@ from kube.apiserver.admission.webhooks.hooks import (
     ConfiguredWebhook,
     WebhookConfigurationCache,
 )
+from kube.base.unpatched import asyncio
 
 _FAILED_OPEN_ANNOTATION_PREFIX: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 

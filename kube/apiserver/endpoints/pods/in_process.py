@@ -1,6 +1,5 @@
 """Provides pod logs, exec and port forwarding to in-process clients, without HTTP."""
 
-import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Final
@@ -15,6 +14,7 @@ from kube.apiserver.http.messages import HttpRequest
 from kube.apiserver.registry.pods.streams import PodStream
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import open_connection, write_and_drain, write_eof
+from kube.base.unpatched import asyncio
 from kube.client.interface import Request
 from kube.cri.interface import RuntimeServiceError
 

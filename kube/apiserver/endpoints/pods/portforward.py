@@ -4,7 +4,6 @@ Source of the semantics: k8s.io/cri-streaming/pkg/streaming/portforward. SPDY cl
 each new connection. A ``v4.channel.k8s.io`` WebSocket has one pair for each port in the query.
 """
 
-import asyncio
 from collections.abc import Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
@@ -15,6 +14,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableCon
 from kube.apiserver.http.upgrade import WebSocketPipe, background_receive_loop, upgrade_and_serve
 from kube.base.concurrency.tasks import wait_for_task
 from kube.base.streams import write_and_drain, write_eof
+from kube.base.unpatched import asyncio
 from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 
 if TYPE_CHECKING:

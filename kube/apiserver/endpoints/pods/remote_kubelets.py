@@ -4,7 +4,6 @@ Both sides present certificates signed by the cluster CA. Source of the semantic
 functions ``LogLocation`` and ``streamLocation`` of pkg/registry/core/pod/strategy.go.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from socket import socket
 from typing import Any, Final
@@ -31,6 +30,7 @@ from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
 from kube.base.outgoing.errors import format_connection_error
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.cri.stream_client import REMOTE_COMMAND_PROTOCOL, open_spdy_channels, run_remote_command
 from kube.cri.streaming import Terminal
 

@@ -5,7 +5,6 @@ Source of the semantics: k8s.io/cri-streaming/pkg/streaming/remotecommand and, f
 k8s.io/apiserver/pkg/util/proxy.
 """
 
-import asyncio
 import json
 from collections.abc import Mapping
 from contextlib import suppress
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.apiserver.http.upgrade import background_receive_loop, upgrade_and_serve
+from kube.base.unpatched import asyncio
 from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 from kube.cri.streaming import Run
 

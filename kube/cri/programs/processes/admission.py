@@ -1,10 +1,10 @@
 """Lets a container's process start only if the host keeps its reserve of file descriptors."""
 
-import asyncio
 from collections.abc import Callable
 from typing import Final
 
 from kube.base.process.descriptors import count_free_descriptors
+from kube.base.unpatched import asyncio
 
 _PER_START: Final = 12
 """A start briefly needs both ends of its pipes, and may open listeners for Services."""

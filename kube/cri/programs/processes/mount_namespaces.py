@@ -1,6 +1,5 @@
 """Runs the ``launcher`` for its two other tasks: to try whether it may mount, and to mount restored volumes again."""
 
-import asyncio
 import os
 import shutil
 import subprocess
@@ -12,6 +11,7 @@ from pathlib import Path
 from kube.api.types.core_v1 import Pod
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.process.child import communicate_or_kill, start_process
+from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.programs.directories import remove_tree
 from kube.cri.programs.processes.api_access import build_launcher_command

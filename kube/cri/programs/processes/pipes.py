@@ -1,11 +1,11 @@
 """Copies the standard streams of a container's process."""
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.process.child import Process
+from kube.base.unpatched import asyncio
 from kube.cri.programs.log import Stream
 from kube.cri.programs.running import WriteOutput
 

@@ -1,6 +1,5 @@
 """Starts the ``guard`` script, and tells it what to clean up if this process is killed."""
 
-import asyncio
 import os
 import subprocess
 import sys
@@ -9,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from kube.base.process.forks import close_in_forks
+from kube.base.unpatched import asyncio
 from kube.cri.programs.processes import guard
 
 

@@ -4,7 +4,6 @@ on the node.
 Semantics: pkg/volume/{hostpath,local}.
 """
 
-import asyncio
 import os
 from collections.abc import Callable
 from pathlib import Path
@@ -14,6 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.volume_files import get_files_location
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
+from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.missing_files import check_host_directory, open_volume_directory
