@@ -22,7 +22,6 @@ from tests.cri.programs.workloads import (
     wait_for_message,
     wait_for_reason,
 )
-
 from tests.integration.test_simulated_exits import build_job, create_and_list_warnings
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
