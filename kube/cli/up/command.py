@@ -29,6 +29,7 @@ from kube.cli.flags.options import (
 )
 from kube.cli.flags.programs import (
     add_image_rule_options,
+    assume_success_option,
     host_image_option,
     load_image_rules,
     require_programs_option,
@@ -187,11 +188,7 @@ GROUPS: Final = {
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A YAML file that says what simulated nodes and pods do. If it defines nodes, leave out --nodes.",
 )
-@click.option(
-    "--assume-success",
-    is_flag=True,
-    help="Let simulated containers of Jobs exit with 0 although their commands were not run.",
-)
+@assume_success_option
 @click.option(
     "--encryption-provider-config",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),

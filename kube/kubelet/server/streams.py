@@ -140,9 +140,9 @@ class KubeletServer:
         if pod is None:
             raise RuntimeServiceError("pod does not exist")
         guest = self._node.guest
-        return pod.metadata.uid, guest.streams if guest is not None and guest.accepts(
-            pod
-        ) else self._streaming
+        if guest is not None and guest.accepts(pod):
+            return pod.metadata.uid, guest.streams
+        return pod.metadata.uid, self._streaming
 
     def _running_container_id(self, namespace: str, name: str, container: str) -> str:
         """The ID of a running container, with its scheme. Raises LookupError with upstream's message."""
