@@ -1,5 +1,5 @@
 """The project's own benchmarks, which `kube bench NAME` runs."""
 
-from benchmarks.earlier_releases import adapt_to_installed_release
+from benchmarks.measuring_code import share_measuring_code
 
-adapt_to_installed_release()
+share_measuring_code()

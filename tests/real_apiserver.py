@@ -28,7 +28,7 @@ class RealAPIServer(Server):
         self.directory = directory
         self.store = store
         self.url = f"https://127.0.0.1:{port}"
-        self.ca = CertificateAuthority.create(time.time(), chance)
+        self.ca = CertificateAuthority.create(chance)
         (directory / "ca.crt").write_bytes(self.ca.certificate)
         self.ca.issue_server_cert(time.time()).write(directory, "server")
         self.ca.issue_admin_cert(time.time()).write(directory, "admin")

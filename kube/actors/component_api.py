@@ -38,7 +38,7 @@ class ComponentHttpsServer:
         """
         self._current: Callable[[], KeyPair] = (
             AutoRenewingKeyPair(
-                CertificateAuthority.create(clock.now(), SeededRandom.system()).issue_server_cert, clock.now
+                CertificateAuthority.create(SeededRandom.system()).issue_server_cert, clock.now
             )
             if pair is None
             else lambda: pair

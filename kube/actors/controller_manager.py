@@ -294,7 +294,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             enqueue_after=enqueue_after,
             rest=partial(checkpoint, queue="controllers"),
             metrics=self.context.metrics,
-            unhurried=offload,
+            offload=offload,
         )
 
         caches: dict[str, Lister[Any]] = {}

@@ -192,22 +192,12 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
     return ConfigFile(data, source).decode(form, decode)
 
 
-def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
-    """Decodes a file's bytes to a string, or raises ConfigFileError.
-
-    For a CSV file, pass ``warnings``. A file that is not UTF-8 is then read as Windows-1252, with a warning.
-    """
+def decode_config_text(data: bytes, source: str) -> str:
+    """Decodes a file's bytes to a string, or raises ConfigFileError."""
     try:
-        if warnings is None:
-            return texts.decode_and_normalize_text(data)
-        text, line = texts.decode_csv(data)
+        return texts.decode_and_normalize_text(data)
     except texts.EncodingError as error:
         raise ConfigFileError(source, error.line, "", error.why) from None
-    if line:
-        warnings.append(
-            format_with_location(source, line, "", "this is not UTF-8, so the file is read as Windows-1252")
-        )
-    return text
 
 
 def format_with_location(source: str, line: int, field: str, why: str) -> str:

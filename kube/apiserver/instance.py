@@ -159,9 +159,7 @@ class ApiServerInstance:
         self._rng = chance
         self._tasks = tasks
         self.authority = ca
-        self.front_proxy = front_proxy or CertificateAuthority.create(
-            clock.now(), chance.fork("front-proxy"), FRONT_PROXY
-        )
+        self.front_proxy = front_proxy or CertificateAuthority.create(chance.fork("front-proxy"), FRONT_PROXY)
         self._client_authorities = ca.certificate + options.authentication.client_ca
         self._service_ip = str(ip_network(options.service_range.partition(",")[0])[1])
         """The cluster IP of the `kubernetes` Service, which is the first address in the service range."""

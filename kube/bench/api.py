@@ -63,8 +63,8 @@ def run_benchmark(
     """Measures a manifest or a workload file. The arguments are those of ``kube bench run``.
 
     The load comes from another process, and the call blocks until it has ended: in a coroutine, use
-    ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server on another
-    machine requires ``yes=True``. Raises BenchmarkError.
+    ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server requires
+    ``yes=True``, unless it is one of kube-actors or kind on this machine. Raises BenchmarkError.
     """
     with tempfile.TemporaryDirectory(prefix="kube-bench-") as scratch:
         options = {

@@ -62,9 +62,7 @@ class Programs:
         self.user = replace(self.admin, headers=(("Authorization", f"Bearer {user}"),))
         """The endpoint with the token of the user `bench`. That user needs a role before it can do anything."""
         now = SystemClock().now()
-        CertificateAuthority.create(now, SeededRandom.system()).issue_server_cert(now).write(
-            self.folder, "server"
-        )
+        CertificateAuthority.create(SeededRandom.system()).issue_server_cert(now).write(self.folder, "server")
         config = {
             "apiVersion": "v1",
             "kind": "Config",

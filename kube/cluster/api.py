@@ -121,7 +121,7 @@ class ClusterApiServer:
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
                 return await load_or_create_stored_ca(store, clock.now(), rng.fork(fork), name)
-            return CertificateAuthority.create(clock.now(), rng.fork(fork), name)
+            return CertificateAuthority.create(rng.fork(fork), name)
 
         ca, front_proxy = (
             await load_or_create_ca("pki", CLUSTER_CA_NAME),

@@ -22,7 +22,7 @@ class ValidatingAdmissionPolicyStatusController:
 
     def __init__(self, environment: Environment) -> None:
         self._client = environment.client
-        self._offload = environment.unhurried
+        self._offload = environment.offload
         self._policies = environment.listers.lister(ValidatingAdmissionPolicy)
         self._crds = environment.listers.lister(CustomResourceDefinition)
 

@@ -7,6 +7,8 @@ own connections and so cannot connect from inside a pod's network namespace.
 import struct
 from typing import Final
 
+import hpack
+
 from kube.base.unpatched import asyncio
 from kube.base.wire import protowire
 
@@ -64,7 +66,6 @@ def _encode_frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _encode_request_headers(authority: str) -> bytes:
-    """Encodes the request headers as HPACK literals, so that no compression table is needed (RFC 7541, 6.2.2)."""
     headers = (
         (":method", "POST"),
         (":scheme", "http"),
@@ -73,12 +74,4 @@ def _encode_request_headers(authority: str) -> bytes:
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     )
-    return b"".join(
-        [b"\0" + _encode_hpack_string(name) + _encode_hpack_string(value) for name, value in headers]
-    )
-
-
-def _encode_hpack_string(text: str) -> bytes:
-    data = text.encode()
-    assert len(data) < 127, "longer strings need a multi-byte length prefix"
-    return bytes((len(data),)) + data
+    return hpack.Encoder().encode(headers)

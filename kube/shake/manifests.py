@@ -105,6 +105,6 @@ def _image_matches(pattern: str, image: str) -> bool:
 
 def _issue_certificate(hosts: Sequence[str]) -> dict[str, bytes]:
     now = SystemClock().now()
-    ca = CertificateAuthority.create(now, SeededRandom.system(), "kube shake")
+    ca = CertificateAuthority.create(SeededRandom.system(), "kube shake")
     pair = ca.issue_server_cert(now, hosts)
     return {"tls.crt": pair.certificate, "tls.key": pair.key, "ca.crt": ca.certificate}

@@ -5,6 +5,7 @@ to disk.
 import bz2
 import gzip
 import io
+import json
 import lzma
 import re
 import tarfile
@@ -13,7 +14,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePath, PurePosixPath
 from typing import IO, Any, Final
 
-from kube.base import text as texts
 from kube.base.process.memory import get_memory_limit_bytes
 from kube.store.kv import KeyValue
 
@@ -144,7 +144,7 @@ class DumpReader:
         if raw.head[257:262] == b"ustar" and not is_member:
             yield from self._read_tar(stream, name)
         else:
-            data = _read_skipping_container_logs(stream, texts.detect_encoding(raw.head), name, self._room)
+            data = _read_skipping_container_logs(stream, json.detect_encoding(raw.head), name, self._room)
             self._room -= len(data)
             yield name, data
 
@@ -206,7 +206,9 @@ def _read_skipping_container_logs(stream: IO[bytes], encoding: str, name: str, l
 
     Raises MemoryError if the rest exceeds ``limit`` bytes.
     """
-    lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
+    lines = io.TextIOWrapper(
+        stream, encoding, "surrogateescape" if encoding.startswith("utf-8") else "strict"
+    )
     kept = bytearray()
     end = tail = ""
     while line := lines.readline(_CHUNK_BYTES):

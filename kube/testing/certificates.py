@@ -21,6 +21,6 @@ class ServingCertificate(NamedTuple):
 def serving_certificate(*names: str) -> ServingCertificate:
     """Returns a certificate for these DNS names (such as ``SERVICE.NAMESPACE.svc``), signed by a new CA."""
     now = SystemClock().now()
-    ca = CertificateAuthority.create(now, SeededRandom.system(), "test")
+    ca = CertificateAuthority.create(SeededRandom.system(), "test")
     pair = ca.issue_server_cert(now, names)
     return ServingCertificate(pair.certificate.decode(), pair.key.decode(), ca.certificate.decode())

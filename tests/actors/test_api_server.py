@@ -43,7 +43,7 @@ class Cluster:
     def __init__(self, system, store):
         self.system = system
         self.store = store
-        self.authority = CertificateAuthority.create(SystemClock().now(), SeededRandom(5))
+        self.authority = CertificateAuthority.create(SeededRandom(5))
         self.loopback = LoopbackBackend()
         self.admin = self.loopback.transport(ADMIN)
 

@@ -208,7 +208,8 @@ async def test_a_failure_is_tried_again_under_the_rate_limit_with_its_cause(syst
 @pytest.mark.parametrize(
     ("error", "lines"),
     [
-        pytest.param(forbidden("pods", "", "exceeded quota"), [("WARNING", None)], id="refused"),
+        pytest.param(forbidden("pods", "", "denied"), [("WARNING", None)], id="refused"),
+        pytest.param(forbidden("pods", "", "exceeded quota"), [], id="it waits for its quota"),
         pytest.param(ConnectionResetError("reset"), [("WARNING", None)], id="connection"),
         pytest.param(ValueError("a bug"), [("ERROR", ValueError)], id="a bug has its traceback"),
         pytest.param(conflict("pods", "a"), [], id="the cache was behind"),

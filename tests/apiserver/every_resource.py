@@ -210,7 +210,7 @@ def request(encoding: serialization.Encoding) -> str:
 
 def bundle() -> str:
     """A root certificate."""
-    return CertificateAuthority.create(1_700_000_000.0, SeededRandom(1)).certificate.decode()
+    return CertificateAuthority.create(SeededRandom(1)).certificate.decode()
 
 
 HEALTH = {"storageHealth": [{"name": "d.example.com"}]}

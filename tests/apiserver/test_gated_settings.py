@@ -16,7 +16,7 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 
 BARE: dict[str, Any] = {"nodes": 0, "controllers": (), "scheduler": False}
-CA = CertificateAuthority.create(time.time(), SeededRandom(1)).certificate
+CA = CertificateAuthority.create(SeededRandom(1)).certificate
 ISSUER = {"url": "https://localhost:1", "audiences": ["a"], "egressSelectorType": "cluster"}
 JWT = {"issuer": ISSUER, "claimMappings": {"username": {"claim": "sub", "prefix": ""}}}
 HEADER = {"apiVersion": "apiserver.config.k8s.io/v1beta1", "kind": "AuthenticationConfiguration"}

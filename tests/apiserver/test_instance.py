@@ -22,7 +22,7 @@ def make(store, clock, tasks, options=None):
     return ApiServerInstance(
         store,
         options or ServerOptions(),
-        CertificateAuthority.create(clock.now(), chance),
+        CertificateAuthority.create(chance),
         clock=clock,
         chance=chance,
         causes=CauseFactory(),

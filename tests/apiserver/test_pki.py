@@ -18,7 +18,7 @@ NOW = 1_800_000_000.0
 
 @pytest.fixture
 def authority():
-    return CertificateAuthority.create(NOW, SeededRandom(1))
+    return CertificateAuthority.create(SeededRandom(1))
 
 
 def subject(pair: KeyPair):
@@ -68,14 +68,14 @@ def test_server_certificate_covers_every_name_of_the_api(authority):
 
 
 def test_validity_and_serial_come_from_the_context(authority):
-    again = CertificateAuthority.create(NOW, SeededRandom(1))
+    again = CertificateAuthority.create(SeededRandom(1))
     first = x509.load_pem_x509_certificate(authority.certificate)
     second = x509.load_pem_x509_certificate(again.certificate)
     assert first.serial_number == second.serial_number
     assert again.pair == authority.pair
     assert first.public_key().public_numbers() == second.public_key().public_numbers()
     assert (first.not_valid_before_utc.year, first.not_valid_after_utc.year) == (1970, 9999)
-    other = x509.load_pem_x509_certificate(CertificateAuthority.create(NOW, SeededRandom(2)).certificate)
+    other = x509.load_pem_x509_certificate(CertificateAuthority.create(SeededRandom(2)).certificate)
     assert other.serial_number != first.serial_number
 
 
@@ -119,7 +119,7 @@ async def test_both_sides_verify_each_other(tmp_path):
     import time
 
     now = time.time()
-    authority = CertificateAuthority.create(now, SeededRandom(1))
+    authority = CertificateAuthority.create(SeededRandom(1))
     authority.issue_server_cert(now).write(tmp_path, "server")
     authority.issue_node_cert("n1", now).write(tmp_path, "client")
     server_context = ssl.create_default_context(

@@ -358,7 +358,7 @@ def probe_all(rest: Rest) -> None:
 async def test_each_published_parameter_has_its_effect(tmp_path: Path):
     def run(rest: Rest, own: CertificateAuthority) -> None:
         rest.create("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
-        other = CertificateAuthority.create(SystemClock().now(), SeededRandom(1))
+        other = CertificateAuthority.create(SeededRandom(1))
         with node(rest, "far", own), node(rest, "stranger", other):
             probe_all(rest)
 

@@ -377,7 +377,7 @@ async def test_a_client_that_connects_during_shutdown_is_disconnected(serve, aut
 
 @pytest.fixture
 def authority():
-    return CertificateAuthority.create(time.time(), SeededRandom(1))
+    return CertificateAuthority.create(SeededRandom(1))
 
 
 def client_context(authority, pair=None, tmp_path=None):
@@ -405,7 +405,7 @@ async def test_client_certificates_are_optional_and_verified(serve, authority, t
     assert (await ask(server, client_context(authority, authority.issue_admin_cert(now), tmp_path)))[
         "certificate"
     ] is True
-    stranger = CertificateAuthority.create(now, SeededRandom(2)).issue_admin_cert(now)
+    stranger = CertificateAuthority.create(SeededRandom(2)).issue_admin_cert(now)
     with pytest.raises((aiohttp.ClientError, ssl.SSLError, ConnectionError)):
         await ask(server, client_context(authority, stranger, tmp_path))
     serving = authority.issue_server_cert(now)

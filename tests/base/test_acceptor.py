@@ -19,7 +19,7 @@ from kube.base.process.descriptors import are_file_descriptors_scarce
 from tests.logs import list_problems
 from tests.store.waiting import until
 
-AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
+AUTHORITY = CertificateAuthority.create(SeededRandom(1))
 PAIR = AUTHORITY.issue_server_cert(time.time(), ["127.0.0.1"])
 CLIENTS = 40
 

@@ -32,9 +32,9 @@ def test_every_unicode_encoding_and_line_end_gives_the_same_text(data):
     [
         (
             LINES.encode("cp1252"),
-            "line 2: byte 0xF6 is not UTF-8 .in Windows-1252 it is 'ö'.: save the file as UTF-8",
+            "line 2: byte 0xF6 is not UTF-8: save the file as UTF-8",
         ),
-        (LINES.encode("utf-16")[:-1], "line 2: the text is not valid UTF-16-LE: truncated data"),
+        (LINES.encode("utf-16")[:-1], "line 2: byte 0x0A is not UTF-16-LE: save the file as UTF-8"),
         (LINES.encode("utf-8-sig").decode("cp1252"), "line 1: the file was read with the wrong encoding"),
         (
             LINES.encode("cp1252").decode(errors="surrogateescape"),

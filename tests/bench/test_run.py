@@ -22,7 +22,7 @@ from tests.cli.bench.test_command import kubeconfig_of
 from tests.platforms import needs
 
 USUAL = RunOptions(
-    runs=1, kubeconfig=None, context=None, yes=False, allow=(), up=None, nodes=None, profile=None
+    runs=1, kubeconfig=None, context=None, yes=True, allow=(), up=None, nodes=None, profile=None
 )
 REAL_NODE = obj("Node", status={"nodeInfo": {"containerRuntimeVersion": "containerd://2"}})
 

@@ -40,7 +40,7 @@ OTHERS = {"up", "simulate", "scheduler", "controller-manager", "kubelet", "proxy
 """They write the file of --kubeconfig, or require the flag."""
 CREDENTIALS = ("env", "kubeconfig", "token create", "token delete", "token list")
 
-CA = CertificateAuthority.create(time.time(), SeededRandom(1)).certificate
+CA = CertificateAuthority.create(SeededRandom(1)).certificate
 
 Start = Callable[..., tuple[Path, str]]
 

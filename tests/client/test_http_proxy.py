@@ -23,7 +23,7 @@ POD = Pod(metadata=ObjectMeta(name="a", namespace="default"))
 
 @pytest.fixture(scope="module")
 def authority():
-    return CertificateAuthority.create(time.time(), SeededRandom(1))
+    return CertificateAuthority.create(SeededRandom(1))
 
 
 @pytest.fixture

@@ -347,7 +347,7 @@ LATER: dict[str, tuple[Probe, Any, Any]] = {
 
 @contextmanager
 def our_server(folder: Path, version: str, gates: dict[str, bool], nodes: int = 0) -> Iterator[Server]:
-    ca = CertificateAuthority.create(time.time(), SeededRandom.system(), "users")
+    ca = CertificateAuthority.create(SeededRandom.system(), "users")
     with (
         cluster_in_thread(
             folder / "ours",

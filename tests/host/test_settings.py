@@ -151,13 +151,11 @@ def test_a_threshold_of_100_percent_is_off_and_an_invalid_one_keeps_the_default(
     assert [each.threshold for each in starved] == limits
 
 
-def test_values_that_worked_are_kept(caplog):
+def test_one_zone_may_be_a_string_and_an_amount_a_number(caplog):
     assert NodeGroup(zones="east").zones == ("east",)
     assert NodeGroup(zones=["a", "b"], capacity={"a.io/gpu": 2}, reserved={"a.io/gpu": 1}).zones == ["a", "b"]
     assert not caplog.messages
-    assert NodeGroup(max=math.inf, priority=0.5).max == math.inf
-    NodeFailure(at=1, kind="powr")
-    assert len(caplog.messages) == 3
+
 
 
 @pytest.mark.parametrize(

@@ -198,7 +198,7 @@ from kube.base.wire import pem
 from kube.etcd.tls import TLSFiles
 
 now = time.time()
-own, company = (CertificateAuthority.create(now, SeededRandom(name), name) for name in ("own", "company"))
+own, company = (CertificateAuthority.create(SeededRandom(name), name) for name in ("own", "company"))
 pathlib.Path("system.pem").write_bytes(company.certificate)
 pathlib.Path("own.pem").write_bytes(own.certificate)
 pair = own.issue_server_cert(now)

@@ -56,7 +56,7 @@ async def test_a_certificate_outside_of_its_period_gets_401_or_is_served_for_its
 
 
 async def test_the_log_gives_the_remedy_for_another_ca(caplog: pytest.LogCaptureFixture) -> None:
-    stranger = CertificateAuthority.create(time.time(), SeededRandom(1)).issue_admin_cert(time.time())
+    stranger = CertificateAuthority.create(SeededRandom(1)).issue_admin_cert(time.time())
     async with Cluster(**BARE) as cluster:
         with caplog.at_level(logging.WARNING), pytest.raises(aiohttp.ClientError):
             await status(cluster, stranger)

@@ -23,7 +23,7 @@ class TokenFile(NamedTuple):
 def parse_token_file(data: bytes, source: str) -> TokenFile:
     """Parses a static token file in CSV format. Raises ConfigFileError."""
     users, warnings = dict[str, UserInfo](), list[str]()
-    for line, row in _read_csv_rows(decode_config_text(data, source, warnings), source):
+    for line, row in _read_csv_rows(decode_config_text(data, source), source):
         if len(row) < len(_COLUMNS):
             why = f"a line must have at least 3 columns (token, user name, user uid), found {len(row)}"
             raise ConfigFileError(source, line, _COLUMNS[len(row)], why)

@@ -55,7 +55,7 @@ async def load_or_create_stored_ca(
             return stored
         made, revision = stored.renew(), found.kvs[0].mod_revision
     else:
-        made, revision = CertificateAuthority.create(now, rng, common_name), 0
+        made, revision = CertificateAuthority.create(rng, common_name), 0
     other = await _store_key(store, key, encode_ca(made), revision)
     return made if other is None else _decode_ca(other, rng)
 

@@ -6,6 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from kube.base.process.usage import read_cpu_seconds
+
 LIMIT = 0.15
 """The machine counts as busy if other processes use a larger fraction of its CPUs."""
 _LEAST_SECONDS = 0.2
@@ -36,7 +38,7 @@ class Meter:
     def exclude(self, pids: Iterable[int]) -> None:
         """From now on, these processes are part of what is measured."""
         for pid in set(pids) - {os.getpid()}:
-            self._excluded.setdefault(pid, _read_process_seconds(pid))
+            self._excluded.setdefault(pid, read_cpu_seconds(pid, with_children=True))
 
     def share(self, orphan_seconds: float = 0.0) -> float | None:
         """Returns a value from 0 to 1, or None without Linux's /proc.
@@ -47,7 +49,9 @@ class Meter:
             return None
         total, others = (after - before for before, after in zip(self._start, end, strict=True))
         others -= orphan_seconds
-        others -= sum(max(_read_process_seconds(pid) - start, 0) for pid, start in self._excluded.items())
+        others -= sum(
+            max(read_cpu_seconds(pid, with_children=True) - start, 0) for pid, start in self._excluded.items()
+        )
         return round(others / total, 3) if others > _LEAST_SECONDS else 0.0
 
 
@@ -56,7 +60,7 @@ def find_cluster_processes(port: int) -> list[int]:
 
     `kube up` is the one process that listens there. Kubernetes has many, often of another user, which are found by name.
     """
-    import psutil  # noqa: PLC0415  # --against imports this module in the venv of a release that may lack psutil
+    import psutil  # noqa: PLC0415  # lazy import: it would add to the measured memory
 
     # On macOS, only root may list sockets. On Windows, psutil reports a failure as a RuntimeError.
     with suppress(psutil.Error, OSError, RuntimeError):
@@ -69,15 +73,6 @@ def find_cluster_processes(port: int) -> list[int]:
         named = {each.pid for each in processes if each.info["name"].startswith(_CLUSTER_PROGRAMS)}
         return sorted(listeners - named or named)
     return []
-
-
-def _read_process_seconds(pid: int) -> float:
-    """Does not use ``kube.base.process``, because this module also runs beside releases that lack it and psutil."""
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    except OSError:
-        return 0.0
-    return sum(map(int, fields[11:15])) / float(os.sysconf("SC_CLK_TCK"))
 
 
 def _read_seconds() -> tuple[float, float] | None:

@@ -30,8 +30,6 @@ class Row(Struct):
     name: str
     unit: str
     samples: Annotated[list[Finite], Meta(min_length=1)]
-    bar: Finite | None = None
-    """Unused. Results up to release 0.5.0 have the project's own target here."""
     better: Literal["less", "more"] = "less"
     chart: str = ""
     """The title of the row's chart. Rows with the same title and unit share a scale."""

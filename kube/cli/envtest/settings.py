@@ -146,7 +146,7 @@ def _load_or_create_key_pair(folder: Path | None, host: str) -> tuple[bytes, byt
     try:
         if not certificate.exists() and not key.exists():
             now = SystemClock().now()
-            ca = CertificateAuthority.create(now, SeededRandom.system())
+            ca = CertificateAuthority.create(SeededRandom.system())
             made = ca.issue_server_cert(now, (host,))
             folder.mkdir(parents=True, exist_ok=True)
             KeyPair(made.certificate + ca.certificate, made.key).write(folder, "apiserver")

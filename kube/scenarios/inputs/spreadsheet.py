@@ -47,13 +47,13 @@ class CsvCell(Struct, frozen=True, gc=False):
 
 
 class CsvTable:
-    """A parsed CSV file: its data rows, and warnings about anything that was ignored or guessed."""
+    """A parsed CSV file: its data rows, and warnings about anything that was ignored."""
 
     def __init__(self, data: bytes, source: str, columns: Mapping[str, CsvColumnSpec], key: str) -> None:
         """``key`` is the required column that identifies the header row. Raises ConfigFileError."""
         self.source = source
         self.warnings: list[str] = []
-        text = decode_config_text(data, source, self.warnings)
+        text = decode_config_text(data, source)
         hint = _SEPARATOR_HINT.match(text)
         self._text = text[hint.end() :] if hint else text
         self._above = 1 if hint else 0
@@ -89,10 +89,11 @@ class CsvTable:
         lines = [
             each for each in islice(self._iter_rows(), self._header + 1, None) if "".join(each[1]).strip()
         ]
-        while len(lines) > 1 and _SUMMARY_ROW_LABEL_PATTERN.fullmatch(
+        if len(lines) > 1 and _SUMMARY_ROW_LABEL_PATTERN.fullmatch(
             label := next(filter(None, map(str.strip, lines[-1][1])))
         ):
-            self.warn(lines.pop()[0], "", f"the row {label} sums up the others, so it is left out")
+            why = f"the row {label} seems to sum up the others: delete it, or rename it"
+            raise ConfigFileError(self.source, lines[-1][0], "", why)
         for line, cells in lines:
             row = {
                 name: CsvCell(text.strip(), unit)

@@ -5,7 +5,7 @@ docs/reference/scenario-files.md lists the columns. Does no I/O.
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
-from math import inf, remainder
+from math import inf
 from typing import Any, Final
 
 from msgspec import Struct
@@ -53,7 +53,10 @@ _DAY_FIRST_DATE_PATTERN: Final = re.compile(
 """Matches dotted dates such as 31.01.2026, which are day-first in all locales."""
 _SLASHED_DATE_PATTERN: Final = re.compile(r"([0-9]{1,2})/([0-9]{1,2})/([0-9]{4}|[0-9]{2})( [0-9]{1,2}:.*)?")
 """Matches dates such as 01/02/2026, in which the day or the month may come first."""
-_SPREADSHEET_DATE_PATTERN: Final = re.compile(r"([0-9]{5})(?:[.,]([0-9]+))?")
+_TWELVE_HOUR_PATTERN: Final = re.compile(
+    r"(?<![0-9:])(0?[1-9]|1[0-2])(:[0-5][0-9])(:[0-9.]+)?\s*([AP])M$", re.IGNORECASE
+)
+_SPREADSHEET_DATE_PATTERN: Final = re.compile(r"([0-9]{5})(?:[.,][0-9]+)?")
 _SERIAL_DAYS: Final = range(37145, 54789)
 """Spreadsheet serial dates (days since 1900) from September 2001 to 2049."""
 _UNIX_EPOCH_SPREADSHEET_DAY: Final = 25569
@@ -73,7 +76,7 @@ class WorkloadTrace(Struct, frozen=True):
     tasks: tuple[TracePodBatch, ...]
     """The batches of pods in the trace, sorted by time."""
     warnings: tuple[str, ...]
-    """Warnings about input that was ignored or guessed."""
+    """Warnings about input that was ignored."""
 
 
 def read(data: bytes, source: str) -> WorkloadTrace:
@@ -93,9 +96,9 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
     tasks, dates = list[TracePodBatch](), 0
     rows = list(table)
     _rewrite_slashed_dates(table.source, rows)
-    unit = _guess_time_unit(table, rows)
+    _reject_serial_dates(table.source, rows)
     for line, cells in rows:
-        row = _TraceCsvRowParser(table, line, cells, unit)
+        row = _TraceCsvRowParser(table, line, cells)
         task = row.parse_task()
         if required not in cells:
             raise row.column_error(required, "the value is missing")
@@ -138,34 +141,19 @@ def _rewrite_slashed_dates(source: str, rows: list[tuple[int, dict[str, CsvCell]
             cells[name] = replace(cells[name], text=date.expand(template))
 
 
-def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Returns "d" if the trace's times look like spreadsheet dates (days since 1900), or "" for seconds.
-    Records a warning if they could be either.
-    """
-    fractions = []
-    for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):
-        serial = None if cell.unit else _SPREADSHEET_DATE_PATTERN.fullmatch(cell.text)
-        if serial is None or int(serial[1]) not in _SERIAL_DAYS:
-            return ""
-        fractions.append(serial[2] or "0")
-    if not fractions:
-        return ""
-    # Assume dates if the fractional parts look like times of day.
-    are_days = any(len(each) > 3 for each in fractions) and all(
-        abs(remainder(float(f"0.{each}") * _DAY, 1)) <= max(_DAY / 10 ** len(each), 0.001)
-        for each in fractions
-    )
-    days = "a spreadsheet's dates (days since 1900)"
-    taken, other, unit = (days, "seconds", "s") if are_days else ("seconds", days, "days")
-    why = f"the times are read as {taken}; if they are {other}, add ({unit}) to the names of their columns"
-    table.warn(rows[0][0], "time", why)
-    return "d" if are_days else ""
+def _reject_serial_dates(source: str, rows: list[tuple[int, dict[str, CsvCell]]]) -> None:
+    times = [cells[name] for _, cells in rows for name in ("time", "end") if name in cells]
+    serials = (None if each.unit else _SPREADSHEET_DATE_PATTERN.fullmatch(each.text) for each in times)
+    if times and all(each and int(each[1]) in _SERIAL_DAYS for each in serials):
+        why = (
+            f"{times[0].text} can be seconds, or a spreadsheet's date (days since 1900): "
+            "add (s) or (days) to the names of the columns with times"
+        )
+        raise ConfigFileError(source, rows[0][0], "time", why)
 
 
 class _TraceCsvRowParser:
-    def __init__(self, table: CsvTable, line: int, cells: dict[str, CsvCell], unit: str) -> None:
-        """``unit`` is the default for time columns whose header has no unit."""
-        self._unit = unit
+    def __init__(self, table: CsvTable, line: int, cells: dict[str, CsvCell]) -> None:
         self._table = table
         self._line = line
         self._cells = cells
@@ -208,9 +196,8 @@ class _TraceCsvRowParser:
         cell = self._cells.get(column)
         if cell is None:
             return default
-        unit = cell.unit or (self._unit if parse is _parse_time else "")
         try:
-            return parse(self._normalize_number(cell.text), "" if cell.text[-1].isalpha() else unit)
+            return parse(self._normalize_number(cell.text), "" if cell.text[-1].isalpha() else cell.unit)
         except _AmbiguousValueError as error:
             raise self.column_error(column, str(error)) from None
         except ValueError:
@@ -246,6 +233,10 @@ def _parse_duration(text: str, unit: str) -> float:
 
 
 def _parse_time(text: str, unit: str) -> float:
+    if clock_time := _TWELVE_HOUR_PATTERN.search(text):
+        hour, minute, second, half = clock_time.groups(":00")
+        hours = int(hour) % 12 + (12 if half in "Pp" else 0)
+        text = f"{text[: clock_time.start()]}{hours:02}{minute}{second}"
     if written := _DAY_FIRST_DATE_PATTERN.fullmatch(text):
         day, month, year, clock = written.groups("0:00")
         text = f"{year if len(year) == 4 else f'20{year}'}-{month:0>2}-{day:0>2} {clock}"

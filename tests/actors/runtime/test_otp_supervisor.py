@@ -186,17 +186,16 @@ async def test_an_invalid_supervision_is_refused_at_the_first_child(stage):
 
 
 @staged
-async def test_an_invalid_list_of_exceptions_is_ignored_with_a_warning(stage, caplog):
-    ref = stage.spawn("a", resume_on=("OSError",))
-    assert "Puppet: resume_on: ('OSError',) is ignored" in caplog.text
-    assert await stage.record_hooks(ref, crash) == "-a +a"
+@pytest.mark.parametrize("kinds", [("OSError",), [OSError]])
+async def test_an_invalid_list_of_exceptions_is_refused(stage, kinds):
+    with pytest.raises(TypeError, match="Puppet: resume_on must be a tuple of exception classes"):
+        stage.spawn("a", resume_on=kinds)
 
 
 def test_a_policy_is_taken_by_its_name_or_refused():
     """OTP: sup_flags."""
     assert Supervision("one-for-one").strategy is Strategy.ONE_FOR_ONE
     assert MailboxSpec(overflow="close").overflow is Overflow.CLOSE
-    assert Supervision(max_restarts=math.inf).max_restarts == math.inf
     with pytest.raises((TypeError, ValueError), match="strategy"):
         Supervision("one-for-all")
     with pytest.raises(TypeError, match="backoff"):

@@ -116,37 +116,6 @@ async def test_cancelling_a_timer_leaves_the_messages_that_it_has_replaced(stage
 
 
 @staged
-async def test_refusals_may_be_a_list(stage):
-    with pytest.raises(OSError, match="broken"):
-        await stage.spawn("a", refusals=[KeyError, OSError]).ask(crash, timeout=1)
-
-
-async def test_an_actor_may_use_the_name_of_a_setting_that_it_does_not_need(system):
-    class Reader(Actor):
-        mailbox = "INBOX"
-        supervision = "none"
-
-        def receive(self, message):
-            return self.mailbox
-
-    assert await system.spawn(Reader, name="a", mailbox=MailboxSpec()).ask(None, timeout=60) == "INBOX"
-    with pytest.raises(TypeError, match="Reader: mailbox must be a MailboxSpec"):
-        system.spawn(Reader, name="b")
-
-
-@staged
-async def test_supervision_takes_the_name_of_a_strategy_and_any_backoff(stage):
-    class Fixed:
-        def delay(self, attempt, rng):
-            return 1
-
-    plan = Supervision(strategy="rest_for_one", backoff=Fixed())
-    assert plan.strategy is Strategy.REST_FOR_ONE
-    stage.spawn("p", supervision=plan)
-    first, _ = stage.spawn("a", "p"), stage.spawn("b", "p")
-    assert await stage.record_hooks(first, crash) == "-b -a +a +b"
-
-
 @pytest.mark.parametrize("drain", [False, True])
 @staged
 async def test_an_idle_actor_stops_without_a_task(stage, drain):

@@ -16,7 +16,7 @@ from tests.cri.programs.workloads import build_pod
 
 
 async def test_two_extenders_at_one_address_have_their_own_cas():
-    ours, other = (CertificateAuthority.create(time.time(), SeededRandom(seed)) for seed in (1, 2))
+    ours, other = (CertificateAuthority.create(SeededRandom(seed)) for seed in (1, 2))
 
     async def answer(_request):
         return web.json_response({})

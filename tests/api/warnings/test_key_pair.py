@@ -9,7 +9,7 @@ from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 
-AUTHORITY = CertificateAuthority.create(1_700_000_000, SeededRandom(1))
+AUTHORITY = CertificateAuthority.create(SeededRandom(1))
 PAIR = AUTHORITY.issue_server_cert(1_700_000_000, ("localhost",))
 OTHER = ec.generate_private_key(ec.SECP256R1()).private_bytes(
     serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()

@@ -19,7 +19,7 @@ from kube.base.chance import SeededRandom
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import Received, answer, serve
 
-AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROXY)
+AUTHORITY = CertificateAuthority.create(SeededRandom(2), FRONT_PROXY)
 URL = "/openapi/v3/apis/a.b/v1?hash=1"
 INDEX = {"paths": {"apis/a.b/v1": {"serverRelativeURL": URL}, "version": {"serverRelativeURL": "/x"}}}
 

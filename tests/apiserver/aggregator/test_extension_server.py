@@ -20,7 +20,7 @@ from kube.base.chance import SeededRandom
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import HTTPSServer, answer, serve
 
-AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROXY)
+AUTHORITY = CertificateAuthority.create(SeededRandom(2), FRONT_PROXY)
 
 
 @pytest.fixture

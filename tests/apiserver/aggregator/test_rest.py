@@ -31,7 +31,7 @@ from kube.client.typed import TypedClient
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import answer, serve
 
-AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROXY)
+AUTHORITY = CertificateAuthority.create(SeededRandom(2), FRONT_PROXY)
 METRICS = b"""{"kind": "PodMetricsList", "apiVersion": "metrics.k8s.io/v1beta1", "metadata": {}, "items": [
     {"metadata": {"name": "web"}, "containers": [{"name": "main", "usage": {"cpu": "250m"}}]}]}"""
 LIST = Request(

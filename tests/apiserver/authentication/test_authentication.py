@@ -45,7 +45,7 @@ def clock():
 
 @pytest.fixture
 def authority(clock):
-    return CertificateAuthority.create(clock.now(), SeededRandom(1))
+    return CertificateAuthority.create(SeededRandom(1))
 
 
 def der(pair):
@@ -238,7 +238,7 @@ async def test_a_certificate_with_an_ambiguous_uid_is_refused(authority, clock, 
 async def test_only_an_allowed_proxy_names_the_user(
     authority, clock, *, is_proxy_ca, subject, allowed, named, expected
 ):
-    proxy_ca = CertificateAuthority.create(clock.now(), SeededRandom(2), "proxies")
+    proxy_ca = CertificateAuthority.create(SeededRandom(2), "proxies")
     options = RequestHeader(client_ca=proxy_ca.certificate, allowed_names=allowed)
     proxies = ProxyAuthenticator(options, CertificateAuthenticator(clock, Metrics()), authority.certificate)
     certificate = subject and issue(proxy_ca if is_proxy_ca else authority, clock.now(), subject)

@@ -43,5 +43,5 @@ def test_other_types_of_keys_are_refused(load):
 
 
 def test_further_keys_may_be_certificates_and_are_listed_once():
-    (other,) = load_public_keys(CertificateAuthority.create(1e9, SeededRandom(2)).certificate)
+    (other,) = load_public_keys(CertificateAuthority.create(SeededRandom(2)).certificate)
     assert TokenIssuer(KEY, other_keys=(KEY.public, other)).keys == (KEY.public, other)

@@ -31,7 +31,6 @@ def test_formatting_variants_of_the_file_are_equivalent(data: bytes) -> None:
 @pytest.mark.parametrize(
     ("data", "warning"),
     [
-        (TEXT.encode("cp1252"), "1: this is not UTF-8, so the file is read as Windows-1252"),
         (f"Our people,,,\n{TEXT}".encode(), "1: user: the value is empty, so the line is ignored"),
         (f"{TEXT},ann,9\n".encode(), "3: token: the value is empty, so the line is ignored"),
         (f"Token,User,UID,Groups\n{TEXT}".encode(), "1: this is a header row, so the line is ignored"),

@@ -31,7 +31,7 @@ async def instance(store, clock, tasks):
     instance = ApiServerInstance(
         store,
         ServerOptions(listen=False),
-        CertificateAuthority.create(clock.now(), chance),
+        CertificateAuthority.create(chance),
         clock=clock,
         chance=chance,
         causes=CauseFactory(),

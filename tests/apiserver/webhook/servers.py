@@ -48,7 +48,7 @@ async def serve(
 ) -> AsyncIterator[HTTPSServer]:
     """Serve until the block ends. An empty answer closes the connection. `clients` signs clients' certificates."""
     now = time.time()
-    authority = CertificateAuthority.create(now, SeededRandom(1))
+    authority = CertificateAuthority.create(SeededRandom(1))
     tls = create_server_context(authority.issue_server_cert(now, names), clients or authority.certificate)
     found = HTTPSServer(0, authority.certificate)
     tasks: set[asyncio.Task[None] | None] = set()

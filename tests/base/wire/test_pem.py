@@ -10,7 +10,7 @@ from kube.base.chance import SeededRandom
 from kube.base.wire import pem
 from kube.base.wire.certificates import iter_pem_blocks
 
-AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
+AUTHORITY = CertificateAuthority.create(SeededRandom(1))
 PAIR = AUTHORITY.issue_client_cert("jane", [], time.time())
 OTHER = AUTHORITY.issue_client_cert("joe", [], time.time())
 CERTIFICATE = PAIR.certificate

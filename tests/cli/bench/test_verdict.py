@@ -79,10 +79,6 @@ def test_a_cluster_whose_processes_are_unknown_can_pass_against_the_own_one():
     assert compare.find_regressions(own, scaled(1)) == ([], [])
 
 
-def test_reports_show_no_targets():
-    assert "target" not in page.page("b", [scaled(1, bar=5)])
-
-
 @LINUX
 @pytest.mark.long
 def test_the_process_that_serves_the_measured_port_is_not_other_load():

@@ -26,7 +26,7 @@ pytestmark = [
 
 REVIEWS = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 HEADERS = {"X-User": "jane", "X-Group": "staff", "X-Extra-Acme.com%2Fteam": "blue"}
-PROXIES = CertificateAuthority.create(time.time(), SeededRandom(7), "proxies")
+PROXIES = CertificateAuthority.create(SeededRandom(7), "proxies")
 
 
 @pytest.fixture(scope="module")

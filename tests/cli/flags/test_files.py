@@ -20,7 +20,7 @@ from kube.cli.simulate.command import simulate
 from kube.cli.up import command as up
 from kube.scenarios.inputs.files import load_scenario
 
-AUTHORITY = CertificateAuthority.create(0, SeededRandom(1)).pair
+AUTHORITY = CertificateAuthority.create(SeededRandom(1)).pair
 KEY = generate_token_signing_key(SeededRandom(1)).decode()
 SCHEDULER = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\nprofiles:\n"
 KUBECONFIG = """clusters:

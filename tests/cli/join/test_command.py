@@ -167,7 +167,7 @@ async def test_a_join_token_is_parsed(text: str, authority: str, expected: JoinT
 
 async def test_the_hash_is_that_of_the_public_key():
     """Another certificate of the same key has the same hash."""
-    pair = CertificateAuthority.create(NOW, SeededRandom(1))
-    again = CertificateAuthority.create(NOW + DAY, SeededRandom(1), "renamed")
+    pair = CertificateAuthority.create(SeededRandom(1))
+    again = CertificateAuthority.create(SeededRandom(1), "renamed")
     assert pair.certificate != again.certificate
     assert ca_cert_hashes(pair.certificate + again.certificate) == ca_cert_hashes(pair.certificate) * 2

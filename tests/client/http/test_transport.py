@@ -353,7 +353,7 @@ async def test_get_raw_returns_the_response_body(world):
 
 @pytest.fixture(scope="module")
 def authority():
-    return CertificateAuthority.create(time.time(), SeededRandom(1))
+    return CertificateAuthority.create(SeededRandom(1))
 
 
 @pytest.fixture
@@ -391,7 +391,7 @@ async def test_a_client_certificate_names_the_user(secure, authority):
 
 async def test_an_unknown_ca_is_rejected_unless_verification_is_off(secure):
     with pytest.raises(ConnectionFailedError, match="certificate verify failed"):
-        await secure.client(ca=CertificateAuthority.create(time.time(), SeededRandom(2)).certificate).get(
+        await secure.client(ca=CertificateAuthority.create(SeededRandom(2)).certificate).get(
             ConfigMap, "a"
         )
     assert (await secure.client(insecure=True).get(ConfigMap, "a")).data == {"user": ""}

@@ -312,10 +312,11 @@ async def test_a_waiting_pod_and_the_threads_of_a_full_pool_are_located():
     assert "threads in occupy (test_cluster_health.py:" in text
 
 
-async def test_a_cluster_refuses_changes_from_another_event_loop():
+async def test_a_cluster_refuses_calls_from_another_event_loop():
     async with kube.Cluster() as cluster:
         for call in (
             lambda: cluster.client.delete("node/node-0"),
+            lambda: cluster.client.list("nodes"),
             lambda: cluster.add_node("a"),
             cluster.health,
             cluster.stop,
@@ -323,22 +324,6 @@ async def test_a_cluster_refuses_changes_from_another_event_loop():
             with pytest.raises(RuntimeError, match=r"another event loop.*loop_scope"):
                 await asyncio.to_thread(asyncio.run, call())
         assert len(await cluster.client.list("nodes")) == 1
-
-
-def test_reads_from_another_event_loop_work_with_one_warning_unless_they_must_wait(caplog):
-    cluster = kube.Cluster()
-    with (
-        asyncio.Runner(loop_factory=asyncio.new_event_loop) as own,
-        asyncio.Runner(loop_factory=asyncio.new_event_loop) as other,
-    ):
-        own.run(cluster.start())
-        try:
-            assert [len(other.run(cluster.client.list("nodes"))) for _ in range(2)] == [1, 1]
-            with pytest.raises(RuntimeError, match=r"another event loop.*loop_scope"):
-                other.run(cluster.client.wait_for("podtemplate/a"))  # its watch cache has yet to start
-        finally:
-            own.run(cluster.stop())
-    assert caplog.text.count("another event loop") == 1
 
 
 WITHOUT_DESCRIPTORS = """
@@ -374,11 +359,3 @@ async def test_a_nearly_full_disk_and_memory_are_unhealthy(tmp_path, monkeypatch
         text = str(await cluster.health())
     assert "[unhealthy] disk: it is nearly full" in text
     assert "[unhealthy] memory: the process uses" in text
-
-
-async def test_a_dry_run_from_another_event_loop_is_not_refused():
-    config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
-    async with kube.Cluster(nodes=0) as cluster:
-        await cluster.client.create({**config_map, "metadata": {"name": "starts-the-watch-cache"}})
-        created = await asyncio.to_thread(asyncio.run, cluster.client.create(config_map, dry_run=True))
-        assert created.metadata.name == "a"

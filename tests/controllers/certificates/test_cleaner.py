@@ -47,7 +47,7 @@ def test_a_csr_expires_by_its_state(types, certificate, lifetime):
 
 
 def test_a_csr_is_deleted_when_its_certificate_expires():
-    certificate = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
+    certificate = CertificateAuthority.create(SeededRandom(1)).certificate
     end = load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     condition = CertificateSigningRequestCondition(
         type="Approved", status="True", last_update_time=time_from_unix_seconds(end)
@@ -87,7 +87,7 @@ async def test_a_pending_csr_is_deleted_after_a_day(cluster):
 )
 async def test_an_expired_certificate_counts_only_with_a_dated_approval(kind, updated, actions):
     condition = CertificateSigningRequestCondition(type=kind, status="True", last_update_time=updated)
-    expired = CertificateAuthority.create(1e9, SeededRandom(1)).issue_client_cert("a", (), 1e9).certificate
+    expired = CertificateAuthority.create(SeededRandom(1)).issue_client_cert("a", (), 1e9).certificate
     status = CertificateSigningRequestStatus(conditions=(condition,), certificate=expired)
     request = CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)
     assert await Stepper("csrcleaner", request).reconcile("a") == actions

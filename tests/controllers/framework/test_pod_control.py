@@ -82,7 +82,7 @@ def make():
             enqueue_after=lambda _key, _seconds: None,
             rest=lambda: None,
             metrics=Metrics(),
-            unhurried=lambda check: None,
+            offload=lambda check: None,
         )
         return PodControl(environment)
 

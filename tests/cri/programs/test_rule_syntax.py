@@ -63,7 +63,7 @@ def test_a_wrong_rule_is_named_with_its_line(text, message):
 
 
 def test_the_shorthand_for_host_images_leaves_the_simulated_nodes_of_a_mixed_cluster_alone():
-    (rule,) = Cluster(host_images={"web": "sleep 1"}).config.image_rules
+    (rule,) = Cluster(host_images=["web=sleep 1"]).config.image_rules
     assert (rule.host_image, rule.argv) == (True, ["sleep", "1"])
     assert not Cluster(host_images=["*"], nodes={"simulated": 9, "oci": 1}).config.image_rules
 

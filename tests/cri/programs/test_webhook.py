@@ -70,7 +70,7 @@ async def apply(cluster: Cluster) -> None:
     """Create the webhook's objects, with a certificate for its Service."""
 
     now = time.time()
-    authority = CertificateAuthority.create(now, SeededRandom(1))
+    authority = CertificateAuthority.create(SeededRandom(1))
     pair = authority.issue_server_cert(now, ["hook.default.svc"])
     objects = OBJECTS.format(
         certificate=json.dumps(pair.certificate.decode()), key=json.dumps(pair.key.decode())

@@ -20,7 +20,7 @@ def make_pki(directory: Path, seed: int) -> Path:
     """Creates a certificate authority, and certificates for a server and a client."""
     directory.mkdir()
     now = SystemClock().now()
-    authority = CertificateAuthority.create(now, SeededRandom(seed))
+    authority = CertificateAuthority.create(SeededRandom(seed))
     authority.pair.write(directory, "ca")
     authority.issue_server_cert(now).write(directory, "server")
     authority.issue_client_cert("kube-apiserver-etcd-client", (), now).write(directory, "client")

@@ -293,10 +293,10 @@ async def _(world):
     await world.cluster.add_node("added")
 
 
-@row("Cluster.repair_node Cluster.mend_node", CLUSTERS)
+@row("Cluster.repair_node", CLUSTERS)
 async def _(world):
     await ensure_node(world, "killed")
-    await world.cluster.mend_node("killed")
+    await world.cluster.repair_node("killed")
     assert "out-of-service" not in str((await world.client.get("node/killed")).spec.taints)
     await world.cluster.kill_node("killed", evict=True)
     await world.cluster.repair_node("killed")

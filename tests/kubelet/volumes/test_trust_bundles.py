@@ -21,7 +21,7 @@ def selected(**fields):
 @pytest.mark.kube_cluster(nodes=0)
 async def test_bundles_by_name_and_by_signer(kube_cluster: Cluster):
     client = kube_cluster.client
-    first, second = (CertificateAuthority.create(0.0, SeededRandom(n)).certificate.decode() for n in (1, 2))
+    first, second = (CertificateAuthority.create(SeededRandom(n)).certificate.decode() for n in (1, 2))
     for name, signer, text in (
         ("free", "", first),
         ("example.com:signer:a", SIGNER, first + second),

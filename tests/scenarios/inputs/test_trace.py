@@ -75,6 +75,12 @@ from kube.scenarios.inputs.trace import read
             id="the day equals the month",
         ),
         pytest.param(
+            "time,end\n1/31/2026 12:30 AM,1/31/2026 12:30 PM\n2026-01-31 1:30:05\u202fpm,\n",
+            (TracePodBatch(at=0, duration=12 * 3600), TracePodBatch(at=13 * 3600 + 5)),
+            id="AM and PM",
+        ),
+        pytest.param("time (s)\n45400\n", (TracePodBatch(at=45400),), id="seconds that look like days"),
+        pytest.param(
             "time (days)\n45400\n45401.5\n",
             (TracePodBatch(at=0), TracePodBatch(at=36 * 3600)),
             id="days since 1900",
@@ -112,6 +118,8 @@ def test_traces_are_read_from_tables_of_all_formats(text: str, tasks: tuple[Trac
             ": 13/01/2026 has the day first, but 01/14/2026 the month: use one order",
         ),
         ("time,cpu\n0,1\nTotal,1\n5,1\n", ":3: time: 'Total' is not a time such as 90"),
+        ("job,time\nsum,1\nTotal:,3\n,\n", ":3: the row Total: seems to sum up the others"),
+        ("time,end\n45400.375,45400.38\n", ":2: time: 45400.375 can be seconds, or a spreadsheet's date"),
         ("time,memory\n1,256m\n", ":2: memory: 256m are thousandths of a byte: write 256Mi or 256M"),
         ("time\n31.02.2024\n", ":2: time: '31.02.2024' is not a time"),
         ("time,cpu\n1,x\n", ":2: cpu: 'x' is not an amount such as 2"),
@@ -136,43 +144,6 @@ def test_columns_without_a_meaning_are_reported() -> None:
     )
 
 
-@pytest.mark.parametrize(
-    ("text", "tasks", "warning"),
-    [
-        (
-            "time,end\n45400.375,45400.3784722222\n",
-            (TracePodBatch(at=0, duration=300),),
-            ":2: time: the times are read as a spreadsheet's dates",
-        ),
-        (
-            "time;end\n45400,375;45400,37847\n",
-            (TracePodBatch(at=0, duration=300),),
-            ":2: time: the times are read as a spreadsheet's dates",
-        ),
-        (
-            "time,end\n45400.375,45400.37847\n",
-            (TracePodBatch(at=0, duration=300),),
-            ":2: time: the times are read as a spreadsheet's dates",
-        ),
-        (
-            "time\n45400.12345678\n",
-            (TracePodBatch(at=45400.12345678),),
-            ":2: time: the times are read as seconds",
-        ),
-        ("time\n45400\n", (TracePodBatch(at=45400),), ":2: time: the times are read as seconds"),
-        (
-            "job,time\nsum,1\nb,2\nTotal:,3\n,\n",
-            (TracePodBatch(at=1), TracePodBatch(at=2)),
-            ":4: the row Total: sums up the others",
-        ),
-        (
-            "time\n1\n\xa0\n",
-            (TracePodBatch(at=1),),
-            ":3: this is not UTF-8, so the file is read as Windows-1252",
-        ),
-    ],
-)
-def test_a_guess_comes_with_a_warning(text: str, tasks: tuple[TracePodBatch, ...], warning: str) -> None:
-    found = read(text.encode("cp1252"), "t.csv")
-    assert found.tasks == tasks
-    assert found.warnings[-1].startswith(f"t.csv{warning}")
+def test_a_file_in_a_windows_code_page_is_refused_with_the_remedy() -> None:
+    with pytest.raises(ConfigFileError, match=r"t\.csv:2: byte 0xF6 is not UTF-8: save the file as UTF-8"):
+        read("job,time\nGröße,1\n".encode("cp1252"), "t.csv")

@@ -1,1 +1,0 @@
-"""Runs the tests, examples and templates of a release against today's code."""
