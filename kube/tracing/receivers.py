@@ -30,7 +30,6 @@ _RETRYABLE_CODES: Final = (
     "OUT_OF_RANGE",
     "UNAVAILABLE",
     "DATA_LOSS",
-    "RESOURCE_EXHAUSTED",
 )
 
 
@@ -158,12 +157,11 @@ class GRPCReceiver:
             )
         except self._grpc.aio.AioRpcError as error:
             why, code = error.details() or "", error.code().name
+            delay = _parse_grpc_retry_delay(error.trailing_metadata().get("grpc-status-details-bin", b""))
+            # Without RetryInfo, OTLP takes RESOURCE_EXHAUSTED as final, as for a message above the size limit.
+            is_retryable = code in _RETRYABLE_CODES or (code == "RESOURCE_EXHAUSTED" and delay is not None)
             raise ExportError(
-                f"{self._endpoint}: {code}: {why}",
-                is_retryable=code in _RETRYABLE_CODES,
-                retry_after=_parse_grpc_retry_delay(
-                    error.trailing_metadata().get("grpc-status-details-bin", b"")
-                ),
+                f"{self._endpoint}: {code}: {why}", is_retryable=is_retryable, retry_after=delay or 0.0
             ) from None
         return _partial_success_message(response)
 
@@ -184,8 +182,8 @@ def _parse_retry_after(headers: Mapping[str, str]) -> float:
     return 0.0
 
 
-def _parse_grpc_retry_delay(status: Any) -> float:
-    """Returns the RetryInfo delay in seconds from the details of a google.rpc.Status, or 0."""
+def _parse_grpc_retry_delay(status: Any) -> float | None:
+    """Returns the RetryInfo delay in seconds from the details of a google.rpc.Status, if it has one."""
 
     def decode_message(data: Value | None) -> dict[int, Any]:
         return dict(iter_fields(data)) if isinstance(data, bytes) else {}
@@ -195,7 +193,7 @@ def _parse_grpc_retry_delay(status: Any) -> float:
             if detail.get(1) == _RETRY_INFO_TYPE_URL:
                 duration = decode_message(decode_message(detail.get(2)).get(1))
                 return float(duration.get(1, 0) + duration.get(2, 0) / 1e9)
-    return 0.0
+    return None
 
 
 def _partial_success_message(response: bytes) -> str:

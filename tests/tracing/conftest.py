@@ -25,13 +25,17 @@ async def grpc_collector() -> AsyncIterator[Collector]:
     async def export(request: bytes, call: grpc.aio.ServicerContext) -> bytes:
         made.headers = dict(call.invocation_metadata())
         made.take(request)
+        if made.status == 413:
+            await call.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, "too large")
         if made.status != 200:
             delay = encode_bytes_field(1, encode_number_field(1, made.retry_after))
             detail = encode_string_field(1, "type.googleapis.com/google.rpc.RetryInfo") + encode_bytes_field(
                 2, delay
             )
             await call.abort(
-                grpc.StatusCode.UNAVAILABLE, "", (("grpc-status-details-bin", encode_bytes_field(3, detail)),)
+                grpc.StatusCode.RESOURCE_EXHAUSTED if made.status == 429 else grpc.StatusCode.UNAVAILABLE,
+                "",
+                (("grpc-status-details-bin", encode_bytes_field(3, detail)),),
             )
         return b""
 

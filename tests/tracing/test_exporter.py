@@ -4,7 +4,10 @@ import asyncio
 from socket import socket
 from types import SimpleNamespace
 
+from contextlib import aclosing
+
 import pytest
+from kube.tracing.receivers import ExportError
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
@@ -74,6 +77,15 @@ async def test_a_surrogate_character_loses_no_span(collector: Collector, exporti
 @pytest.fixture(params=["http", "grpc"])
 def either(request: pytest.FixtureRequest, collector: Collector, grpc_collector: Collector) -> Collector:
     return collector if request.param == "http" else grpc_collector
+
+
+@pytest.mark.parametrize(("status", "is_retryable"), [(413, False), (429, True)])
+async def test_a_full_collector_is_asked_again_but_not_for_a_batch_that_is_too_large(either, status, is_retryable):
+    either.status = status
+    async with aclosing(create_span_receiver(either.url)) as receiver:
+        with pytest.raises(ExportError) as raised:
+            await receiver.send([], {})
+    assert raised.value.is_retryable == is_retryable
 
 
 async def test_environment_variables_configure_the_exporter(

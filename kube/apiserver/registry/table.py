@@ -218,12 +218,21 @@ def install_all_resources(
         for resource in registry.table.list_storage_version_resources()
     }
 
+    def has_other_manager() -> bool:
+        """A cluster that runs only some controllers holds a Lease of another name."""
+        leases = get_store("coordination.k8s.io", "leases")
+        key = leases.storage_key_without_validation("kube-system", "kube-controller-manager")
+        entry = leases.storage.get_cached_entry(key) if leases.storage.is_cache_populated else None
+        return entry is not None and bool(entry.object.spec.holder_identity)
+
     @cache
     def get_store(group: str, plural: str) -> Store:
         """Returns a resource's store, first creating any stores that its strategy depends on."""
         resource, needed = resources[group, plural], REQUIRED_CONTROLLERS.get((group, plural), ())
         unattended = [
-            each for each in needed if controllers is not None and each.controller not in controllers
+            each.unless(has_other_manager)
+            for each in needed
+            if controllers is not None and each.controller not in controllers
         ]
         return install_resource(
             registry,

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kube.api.helpers.jobs import get_external_controller_name
 from kube.api.helpers.legacy_tokens import TYPE
@@ -26,6 +27,9 @@ class ControllerDependency(Struct, frozen=True):
     @property
     def warning(self) -> str:
         return f"the controller {self.controller} is disabled: {self.consequence}"
+
+    def unless(self, is_attended: Callable[[], bool]) -> "ControllerDependency":
+        return replace(self, concerns=lambda obj: self.concerns(obj) and not is_attended())
 
 
 _NO_PODS_CREATED_MESSAGE: Final = "no pods will be created"

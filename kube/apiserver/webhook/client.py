@@ -6,6 +6,7 @@ are unaffected.
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urljoin, urlsplit
@@ -20,6 +21,7 @@ from kube.apiserver.webhook.errors import (
     OutgoingRequestError,
 )
 from kube.apiserver.webhook.in_process import DOMAIN, Handlers
+from kube.apiserver.webhook.same_name import connect_with_retry
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.apiserver.webhook.target import (
     HTTPS_PORT,
@@ -157,11 +159,9 @@ class WebhookClient:
             if not is_ip_address(host):
                 host = (await self._library.AddressFilteringDNSResolver().resolve(host, port))[0]["host"]
             trust = replace(target.trust, server_name=target.trust.server_name or name)
-            return await open_connection(
-                host,
-                port,
-                ssl=await self._contexts.get(trust),
-                server_hostname=trust.server_name,
+            tls = await self._contexts.get(trust)
+            return await connect_with_retry(
+                partial(open_connection, host, port, ssl=tls, server_hostname=trust.server_name)
             )
 
     async def aclose(self) -> None:
@@ -205,7 +205,8 @@ class WebhookClient:
             self._transport = self._library.Transport()
         sent = (*filter_forwarded_headers(headers), *target.headers, ("Host", host))
         with self._metrics.measure_request(method, host) as attempt:
-            response = await self._transport.send(
+            send = partial(
+                self._transport.send,
                 method,
                 url + path,
                 headers=sent,
@@ -214,6 +215,7 @@ class WebhookClient:
                 server_name=trust.server_name,
                 is_guarded=target.is_guarded,
             )
+            response = await connect_with_retry(send)
             attempt.code = response.status
         return response
 

@@ -6,6 +6,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.apiserver.webhook.errors import InvalidTLSConfigError
+from kube.apiserver.webhook.same_name import accept_same_names
 from kube.base.cache import LruCache
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.wire import pem
@@ -60,6 +61,8 @@ def create_context(trust: TlsConfig) -> ssl.SSLContext:
         ) from None
     except ssl.SSLError as error:
         raise InvalidTLSConfigError(f"unable to load root certificates: {error}") from None
+    if trust.ca and not trust.insecure:
+        accept_same_names(made, trust.ca)
     made.hostname_checks_common_name = False
     made.set_alpn_protocols(["http/1.1"])
     return made

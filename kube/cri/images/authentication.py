@@ -37,15 +37,13 @@ class Challenge(msgspec.Struct, frozen=True):
 
 
 def parse_challenge(headers: Iterable[str]) -> Challenge | None:
-    """Parses the first ``WWW-Authenticate`` header that has a supported scheme."""
-    for header in headers:
-        scheme, _, rest = header.strip().partition(" ")
-        if scheme.lower() in {"basic", "bearer"}:
-            found = {
-                name.lower(): quoted or plain
-                for name, quoted, plain in _CHALLENGE_PARAMETER_PATTERN.findall(rest)
-            }
-            return Challenge(scheme.lower(), found)
+    """Parses the ``WWW-Authenticate`` header with the best supported scheme. Like containerd, it prefers Bearer."""
+    offers = [header.strip().partition(" ") for header in headers]
+    for wanted in ("bearer", "basic"):
+        for scheme, _, rest in offers:
+            if scheme.lower() == wanted:
+                found = _CHALLENGE_PARAMETER_PATTERN.findall(rest)
+                return Challenge(wanted, {name.lower(): quoted or plain for name, quoted, plain in found})
     return None
 
 

@@ -3,6 +3,8 @@
 import msgspec
 import pytest
 
+from kube import Cluster
+from tests.integration.test_simulated_exits import PLAIN, build_job, create_and_list_warnings
 from kube.apimachinery.serializer import decode
 from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.table import install_all_resources
@@ -82,3 +84,13 @@ async def test_creating_an_object_whose_controller_is_off_gives_a_warning(
     assert not found or expected in found[0]
     assert warnings({each.controller for needed in REQUIRED_CONTROLLERS.values() for each in needed}) == []
     assert warnings(None) == []
+
+
+async def test_there_is_no_warning_while_another_controller_manager_holds_its_lease():
+    async with Cluster(nodes=0, controllers=["*", "-job"]) as cluster:
+        assert await create_and_list_warnings(cluster, build_job("before", PLAIN))
+        await cluster.client.apply(
+            "{apiVersion: coordination.k8s.io/v1, kind: Lease, spec: {holderIdentity: other},"
+            " metadata: {name: kube-controller-manager, namespace: kube-system}}"
+        )
+        assert not await create_and_list_warnings(cluster, build_job("after", PLAIN))

@@ -359,3 +359,13 @@ async def test_a_nearly_full_disk_and_memory_are_unhealthy(tmp_path, monkeypatch
         text = str(await cluster.health())
     assert "[unhealthy] disk: it is nearly full" in text
     assert "[unhealthy] memory: the process uses" in text
+
+
+async def test_an_informer_that_is_closed_before_its_task_runs_is_not_checked():
+    async with kube.Cluster(nodes=0) as cluster:
+        async with kube.Informer(cluster.client, "configmaps") as closed:
+            pass
+        async with kube.Informer(cluster.client, "secrets") as running:
+            await running.wait_synced()
+            names = [each.name for each in (await cluster.health()).checks if "informer" in each.name]
+    assert (names, closed.has_synced) == (["informer of secrets"], False)

@@ -23,8 +23,8 @@ def test_only_loopback_and_named_registries_are_reached_without_tls(host, scheme
     assert RegistrySettings(("plain.example.com", "one.example.com:5000")).scheme(host) == scheme
 
 
-def test_the_first_supported_challenge_is_taken():
-    headers = ["Negotiate", 'Bearer realm="https://auth.example.com/token",scope="repository:a:pull,push"']
+def test_a_bearer_challenge_is_preferred_in_any_order():
+    headers = ["Negotiate", 'Basic realm="a"', 'Bearer realm="https://auth.example.com/token",scope="repository:a:pull,push"']
     expected = Challenge(
         "bearer", {"realm": "https://auth.example.com/token", "scope": "repository:a:pull,push"}
     )
