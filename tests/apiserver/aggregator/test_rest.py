@@ -115,6 +115,20 @@ async def test_errors_of_the_server_are_passed_on(extension):
         await extension.transport.call(LIST)
 
 
+@pytest.mark.parametrize(
+    ("body", "content_type", "code"),
+    [
+        (b"404 page not found", "text/plain", 503),
+        (b'{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 404}', "application/json", 404),
+    ],
+)
+async def test_only_a_status_means_that_something_is_gone(extension, body, content_type, code):
+    extension.reply = answer(body, "404 Not Found", f"Content-Type: {content_type}")
+    with pytest.raises(ApiError) as raised:
+        await extension.transport.call(LIST)
+    assert raised.value.code == code
+
+
 async def test_an_unhealthy_or_missing_server_gives_an_error(extension):
     extension.server.service = with_available_condition(
         extension.server.service, ("False", "FailedDiscovery", ""), 0.0

@@ -66,6 +66,13 @@ async def test_data_survives_a_restart(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
+def test_the_data_directory_can_come_from_etcds_variable(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("ETCD_DATA_DIR", str(tmp_path / "data"))
+    with serving(tmp_path) as facts:
+        assert facts["dataDir"] == str(tmp_path / "data")
+
+
+@pytest.mark.long
 def test_a_later_start_needs_no_number_of_replicas(tmp_path: Path) -> None:
     for flags in (("--replicas", "3"), ()):
         with serving(tmp_path, "--data-dir", str(tmp_path / "data"), *flags) as facts:

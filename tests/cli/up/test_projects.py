@@ -148,6 +148,22 @@ def test_a_url_is_downloaded(tmp_path):
         assert read_names(f"http://127.0.0.1:{server.server_port}/a.yaml") == ["a"]
 
 
+def test_the_password_in_a_url_is_sent_but_not_shown():
+    sent = []
+
+    class Refusing(SimpleHTTPRequestHandler):
+        def do_GET(self):
+            sent.append(self.headers["Authorization"])
+            self.send_error(403)
+
+    with HTTPServer(("127.0.0.1", 0), Refusing) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        with pytest.raises(CommandError, match="403") as raised:
+            read_names(f"http://ann:s3cret@127.0.0.1:{server.server_port}/a.yaml")
+    assert "s3cret" not in str(raised.value)
+    assert sent == ["Basic YW5uOnMzY3JldA=="]
+
+
 @pytest.mark.parametrize("form", ["[{}]", '{{"rows": [{}]}}'])
 def test_a_large_file_of_other_data_is_refused_without_being_parsed_as_yaml(tmp_path, form):
     write(tmp_path, {"dump.json": form.format(",".join(['{"kind": 1}'] * 100_000))})
