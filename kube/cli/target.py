@@ -63,7 +63,7 @@ def find_name_from_environment() -> str | None:
     names = [each["name"] for each in list_running_clusters() if Path(each["kubeconfig"]) == path]
     if path is not None and not names:
         raise CommandError(
-            "the cluster of $KUBECONFIG is not in kube list: start it with --name or --dashboard, or pass --name here"
+            "the cluster of $KUBECONFIG is not in kube list: start it with --name, or pass --name here"
         )
     return names[0] if names else None
 
@@ -82,10 +82,13 @@ def _kubeconfig_from_environment() -> Path | None:
     """Returns the kubeconfig file of the ``kube up`` cluster that $KUBECONFIG points to, or None."""
     if not os.environ.get("KUBECONFIG"):
         return None
+    config = None
     try:
         config = kubeconfig.load()
         server = config.connection().server
     except KubeconfigError as error:
+        if config is not None and config.current_context:  # it is meant for some cluster, as during a test
+            raise CommandError(str(error)) from None
         warn([f"$KUBECONFIG is not used: {error}"])
         return None
     for facts in list_running_clusters():

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from kube.api.helpers.simulated_exits import HELM_HOOK
 from kube.apimachinery.errors import ApiError
 from kube.base.concurrency.offload import compute_in_thread
 from kube.base.private_files import private_temporary_directory
@@ -57,6 +58,15 @@ async def resolve_charts(
             if await _is_any_installed(client, own):
                 await _create_missing_crds(client, items)
                 own = await _render_against_server(chart, connect)
+                # A start without the chart has dropped it from the record. Its Secrets may hold generated values.
+                earlier = {version.get(name) for version in before.values() for name in digests}
+                was_left_out = bool(digests) and earlier.isdisjoint(applied)
+                own = [
+                    each._replace(is_kept=await _is_any_installed(client, [each]))
+                    if _is_only_for_install(each) or (was_left_out and each.type == ("v1", "Secret"))
+                    else each
+                    for each in own
+                ]
             digests = {identify(each.tree): compute_digest(each) for each in own}
         versions[fingerprint] = digests
         items = _replace_items(items, chart, own)
@@ -64,6 +74,12 @@ async def resolve_charts(
         with suppress(NoSpaceError):
             await store.put(_KEY, msgspec.json.encode(dict(list(versions.items())[-_MAX_VERSIONS:])))
     return items
+
+
+def _is_only_for_install(item: ManifestItem) -> bool:
+    """``helm upgrade`` leaves such a hook alone, so charts use it to generate a password once."""
+    annotations = (item.tree.get("metadata") or {}).get("annotations") or {}
+    return "upgrade" not in str(annotations.get(HELM_HOOK, "upgrade"))
 
 
 async def _is_any_installed(client: Client, items: list[ManifestItem]) -> bool:

@@ -205,10 +205,11 @@ async def _apply_changed(
     unchanged = {
         digest
         for item, digest in zip(items, digests, strict=True)
-        if digest in known and identify(item.tree) not in before
+        if item.is_kept or (digest in known and identify(item.tree) not in before)
     }
     changed = [item for item, digest in zip(items, digests, strict=True) if digest not in unchanged]
-    superseded = unchanged - before
+    kept = {digest for item, digest in zip(items, digests, strict=True) if item.is_kept}
+    superseded = unchanged - before - kept
     await record.write_own(unchanged)
     if stored:
         try:

@@ -4,7 +4,7 @@ import os
 import subprocess
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any, Final, NamedTuple
 
 from kube.base.version import KUBERNETES_GIT_VERSION
@@ -29,6 +29,9 @@ class Chart(NamedTuple):
         for folder, subfolders, names in os.walk(root, followlinks=True):
             subfolders[:] = [each for each in subfolders if each != ".git"]
             files += filter(Path.is_file, (Path(folder, each) for each in names))
+        if root.is_dir():
+            ignored = _read_helmignore(root)
+            files = [each for each in files if not _is_ignored(each.relative_to(root), ignored)]
         contents = [(each.relative_to(root).as_posix(), sha256(each.read_bytes()).digest()) for each in files]
         return sha256(repr((self.command[2], sorted(contents))).encode()).hexdigest()[:16]
 
@@ -44,6 +47,24 @@ class Chart(NamedTuple):
         # These variables would override the kubeconfig, and could lead to another cluster.
         variables = {name: value for name, value in os.environ.items() if not name.startswith("HELM_KUBE")}
         return render((*options, path), variables | {"KUBECACHEDIR": str(kubeconfig.parent)})
+
+
+def _read_helmignore(root: Path) -> list[str]:
+    """Returns the patterns of the files that Helm leaves out. After a negation, every file counts."""
+    file = root / ".helmignore"
+    lines = map(str.strip, file.read_text("utf-8-sig", "replace").splitlines()) if file.is_file() else ()
+    patterns = [each for each in lines if each.strip("/.") and not each.startswith("#")]
+    return [] if any(each.startswith("!") for each in patterns) else ["templates/.?*", *patterns]
+
+
+def _is_ignored(file: Path, patterns: Sequence[str]) -> bool:
+    path = PurePosixPath("/", file.as_posix())
+    for pattern in patterns:
+        candidates = path.parents if pattern.endswith("/") else (path, *path.parents)
+        anchored = f"/{pattern.strip('/')}" if "/" in pattern.rstrip("/") else pattern
+        if any(each.name and each.match(anchored) for each in candidates):
+            return True
+    return False
 
 
 def find_render_command(source: Any, release: str, *helm_options: str) -> Sequence[str]:

@@ -63,6 +63,8 @@ class ManifestItem(NamedTuple):
     digest: str = ""
     """Stands for the object in a restart's comparison, if an unchanged chart has rendered it differently before."""
     is_crd_of_class: bool = False
+    is_kept: bool = False
+    """Whether a restart leaves the stored object alone, although the record of applied objects lacks it."""
 
     @property
     def type(self) -> tuple[str, str]:

@@ -83,29 +83,32 @@ class LoopThread:
     @contextmanager
     def run_in_background(self) -> Iterator[None]:
         """Runs the loop. On exit, the remaining tasks are cancelled, so that no caller waits forever."""
-        started = Future[asyncio.AbstractEventLoop]()
+        started = Future[None]()
         ending = asyncio.Event()
+        loop: asyncio.AbstractEventLoop | None = None
 
         def run_loop_until_stopped() -> None:
+            nonlocal loop
             try:
-                loop = _LoopWithRealTime()
+                loop = own = _LoopWithRealTime()
             except OSError as error:
                 started.set_exception(error)
                 return
-            started.set_result(loop)
-            with asyncio.Runner(loop_factory=lambda: loop) as runner:
+            started.set_result(None)
+            with asyncio.Runner(loop_factory=lambda: own) as runner:
                 runner.run(ending.wait())
 
         join = _start_thread(run_loop_until_stopped)
-        loop = started.result()
-        self._loop, self._pid = loop, os.getpid()
         try:
+            started.result()
+            self._loop, self._pid = loop, os.getpid()
             yield
         finally:
             if not self.is_in_forked_child:
                 with self._lock:
                     self._loop = self._pid = None
-                loop.call_soon_threadsafe(ending.set)
+                # After Ctrl-C, the loop may not exist yet.
+                started.add_done_callback(lambda _: loop and loop.call_soon_threadsafe(ending.set))
                 join()
 
     def call(self, function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:

@@ -3,6 +3,7 @@
 The host's code runs beside that thread, and `import_packages` says why the thread must import nothing.
 """
 
+import random
 from typing import Final
 
 from kube.base.on_demand import import_packages
@@ -16,4 +17,6 @@ _PACKAGES: Final = (
 
 
 def import_cluster_modules() -> None:
+    state = random.getstate()  # rich draws a number when it is imported, which would change a seeded test
     import_packages(_PACKAGES)
+    random.setstate(state)

@@ -16,3 +16,9 @@ def merge_markers(item: pytest.Item, name: str) -> dict[str, Any]:
             pytest.fail(f"{name} takes only keywords, as in nodes=3, not {marker.args[0]!r}", pytrace=False)
         settings |= marker.kwargs
     return settings
+
+
+def uses_cluster(item: pytest.Item) -> bool:
+    """Returns whether the test gets a cluster of its own."""
+    fixtures = getattr(item, "fixturenames", ())
+    return "kube_server" in fixtures or "kube_cluster" in fixtures or "kube_seed" in fixtures

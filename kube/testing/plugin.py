@@ -4,7 +4,7 @@ imported only when a fixture is first used.
 """
 
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, nullcontext
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,7 +15,7 @@ import pytest
 from kube.base.extras import build_pip_install_command
 from kube.base.recent_output import RECORDERS, RecentOutput
 from kube.base.unpatched import asyncio
-from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers
+from kube.testing.markers import MARKER_USED_STASH_KEY, merge_markers, uses_cluster
 from kube.testing.redirect import blocking_clients, redirecting_clients
 from kube.testing.requirements import Requirements, follow_marker_rules
 
@@ -45,6 +45,14 @@ if TYPE_CHECKING or find_spec("pytest_asyncio") is not None:
     from pytest_asyncio import fixture as _async_fixture
 else:
     _async_fixture = pytest.fixture
+
+
+@pytest.fixture(autouse=True)
+def _kube_keep_clients_away(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Also covers seeded tests, and the test's other fixtures, which may be torn down after its cluster."""
+    is_needed = uses_cluster(request.node) and "kube_kubeconfig" not in request.fixturenames
+    with blocking_clients() if is_needed else nullcontext():
+        yield
 
 
 @pytest.fixture

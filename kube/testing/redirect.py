@@ -25,6 +25,7 @@ _OVERRIDING_VARIABLES: Final = (
     "KUBERNETES_MASTER",
     "KUBERNETES_SERVICE_HOST",  # many programs try their pod's cluster first
 )
+_BLOCKING_FILE: Final = "no-cluster"
 _NO_ADDRESS: Final = (
     "the test's cluster has no address; use the fixture kube_server, or the marker "
     'kube_cluster(listen=("127.0.0.1", 0))'
@@ -44,9 +45,12 @@ def blocking_clients() -> Iterator[Path]:
 
     The remedy is the name of a missing context, which every client shows in its error.
     """
+    if (outer := Path(os.environ.get("KUBECONFIG", ""))).name == _BLOCKING_FILE:
+        yield outer.parent  # searching all modules again would slow down each test
+        return
     with private_temporary_directory() as folder, pytest.MonkeyPatch.context() as patch:
         config = {"apiVersion": "v1", "kind": "Config", "current-context": _NO_ADDRESS}
-        (path := folder / "no-cluster").write_text(
+        (path := folder / _BLOCKING_FILE).write_text(
             json.dumps(config | {"clusters": [], "contexts": [], "users": []})
         )
         _redirect_clients(patch, str(path), is_usable=False)

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 import pytest
 
 from kube.base.running_test import ERROR_LISTENERS, FAULT_LISTENERS, POD_LISTENERS, listening
-from kube.testing.failed_checks import find_failed_check
+from kube.testing.failed_checks import find_failed_check, reporting_logged_checks
+from kube.testing.markers import uses_cluster
 
 if TYPE_CHECKING:
     from kube.apiserver.testbench.faults import Rule
@@ -30,6 +31,8 @@ def follow_marker_rules(item: pytest.Item, settings: Mapping[str, Any]) -> Itera
     rules = {name: _parse_rules(name, settings[name]) for name in _RULE_ARGUMENTS if settings.get(name)}
     item.stash[_RULES_STASH_KEY] = rules
     with ExitStack() as listeners:
+        if "programs" in rules:
+            listeners.enter_context(reporting_logged_checks())
         for each in rules.values():
             listeners.enter_context(listening(POD_LISTENERS, each.observe_pod))
         yield list(rules.values())
@@ -155,7 +158,9 @@ class Requirements:
             place, value = _find_argument(item, argument)
             if not rules.unmatched or self._has_unknown_tests("" if _is_imported(value, item) else place):
                 continue
-            of_tests = [self._describe_rules(each, argument) for each in self._items.values()]
+            of_tests = [
+                self._describe_rules(each, argument) for each in self._items.values() if uses_cluster(each)
+            ]
             for description in rules.unmatched:
                 message = f"{description}. Correct it, or give it the field optional=True."
                 yield message, sum(description in each for each in of_tests)

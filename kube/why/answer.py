@@ -23,10 +23,11 @@ from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ProgramKind
 from kube.cri.simulated.behaviour import COROUTINE_ID_PREFIX, PROGRAM_ID_PREFIX
+from kube.cri.simulated.files import list_empty_volumes
 from kube.cri.simulated.plain_commands import PROBABLY_ENDLESS, simulate_command
 from kube.kubelet.container import all_containers
 from kube.kubelet.events import UNSUPPORTED_BY_PROGRAM
-from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
+from kube.kubelet.node.runtime_helper import iter_simulated_mounts, iter_statically_known_env_vars
 from kube.kubelet.programs.unsupported import list_unsupported_fields
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
@@ -300,7 +301,8 @@ def _iter_commands_not_run(pod: Pod) -> Iterator[str]:
     }
     for container in all_containers(pod.spec):
         if container.name in simulated and (command := (*container.command, *container.args)):
-            effects = simulate_command(command, tuple(iter_statically_known_env_vars(pod, container)))
+            files = list_empty_volumes(iter_simulated_mounts(pod, container))
+            effects = simulate_command(command, tuple(iter_statically_known_env_vars(pod, container)), files)
             if effects is None or effects is PROBABLY_ENDLESS:
                 yield container.name
 

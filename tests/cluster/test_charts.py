@@ -24,6 +24,11 @@ metadata: {name: unguarded}
 data: {value: "{{ randAlphaNum 24 | b64enc }}"}
 ---
 apiVersion: v1
+kind: Secret
+metadata: {name: hook, annotations: {helm.sh/hook: pre-install}}
+data: {value: "{{ randAlphaNum 24 | b64enc }}"}
+---
+apiVersion: v1
 kind: ConfigMap
 metadata: {name: colour}
 data: {value: "{{ .Values.colour }}"}
@@ -63,7 +68,7 @@ async def start(chart, *, edit=False):
     async with Cluster(nodes=0, data_dir=chart.parent / "data", manifests=chart) as cluster:
         if edit:
             await cluster.client.patch("configmap/edited", {"data": {"value": "mine"}})
-        names = ("secret/guarded", "secret/unguarded", "configmap/colour", "configmap/edited")
+        names = ("secret/guarded", "secret/unguarded", "secret/hook", "configmap/colour", "configmap/edited")
         assert not cluster.url
         return {name.partition("/")[2]: (await cluster.client.get(name)).data["value"] for name in names}
 
@@ -71,6 +76,22 @@ async def start(chart, *, edit=False):
 async def test_an_unchanged_chart_is_left_alone(chart):
     first = await start(chart, edit=True)
     assert [await start(chart), await start(chart)] == [first, first]
+
+
+async def test_a_start_without_the_chart_does_not_make_it_generate_its_secrets_again(chart):
+    first = await start(chart)
+    async with Cluster(nodes=0, data_dir=chart.parent / "data", manifests=[]):
+        pass
+    assert [await start(chart), await start(chart)] == [first, first]
+
+
+async def test_the_files_that_helm_ignores_do_not_change_a_chart(chart):
+    (chart / ".helmignore").write_text("# editors\n.DS_Store\n.idea/\n")
+    first = await start(chart)
+    (chart / ".idea").mkdir()
+    for name in (".DS_Store", ".idea/a.xml", "templates/.objects.yaml.swp"):
+        (chart / name).touch()
+    assert await start(chart) == first
 
 
 async def test_a_changed_chart_looks_up_its_objects_and_is_then_left_alone(chart):

@@ -254,3 +254,23 @@ async def test_only_an_outcome_or_an_empty_rule_satisfies_a_strict_simulation(an
         pod = await cluster.client.create(build_pod("a", annotations=annotations))
         await asyncio.sleep(10)
         assert (await cluster.client.get(pod)).status.phase == phase
+
+
+@on_virtual_time
+@pytest.mark.parametrize(("volume", "warnings"), [({"emptyDir": {}}, 0), ({"configMap": {"name": "a"}}, 1)])
+async def test_a_test_for_a_file_has_an_outcome_only_in_a_volume_that_starts_empty(volume, warnings):
+    script = "if [ -f /d/b ]; then exit 1; fi"
+    main = PLAIN | {"command": ["sh", "-c", script], "volumeMounts": [{"name": "d", "mountPath": "/d"}]}
+    async with start(manifests="{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {b: c}}") as cluster:
+        pod = build_pod("a", main, volumes=[{"name": "d", **volume}])
+        assert len(await create_and_list_warnings(cluster, pod)) == warnings
+        await asyncio.sleep(60)
+        assert (await cluster.client.get("pod/a")).status.phase == ("Running" if warnings else "Succeeded")
+
+
+@on_virtual_time
+async def test_a_script_on_a_job_instead_of_its_template_gets_a_warning():
+    async with start() as cluster:
+        job = build_job("a", PLAIN, annotations={f"{SIM}exit-code": "1"})
+        (warning,) = await create_and_list_warnings(cluster, job)
+    assert "pod template" in warning

@@ -69,7 +69,7 @@ def test_modules_that_are_no_clients_stay_as_they_are(name, variables):
 
 
 EVERY_FIXTURE = """
-import asyncio, kube, pytest
+import asyncio, kube, pytest, subprocess, sys
 
 async def count_nodes():
     async with kube.Client.from_kubeconfig() as client:
@@ -93,6 +93,23 @@ def test_while_preparing(kube_prepare):
     counts = []
     kube_prepare("shop", lambda _: counts.append(asyncio.run(count_nodes())), nodes=3)
     assert counts == [3]
+
+@pytest.fixture
+def cleanup():
+    yield
+    assert kube.load_kubeconfig().current_context != "office"
+
+def test_with_a_fixture_that_ends_later(cleanup, kube_server):
+    pass
+
+@pytest.mark.kube_simulation(seeds=1)
+async def test_seeded(kube_cluster):
+    assert kube.load_kubeconfig().current_context != "office"
+
+@pytest.mark.asyncio
+async def test_a_command_does_not_fall_back(kube_cluster):
+    done = subprocess.run([sys.executable, "-m", "kube.cli.main", "env"], capture_output=True, text=True)
+    assert done.stderr.startswith("Error") and "use the fixture kube_server" in done.stderr
 
 def test_without_a_fixture():
     assert kube.load_kubeconfig().current_context == "office"
@@ -119,4 +136,4 @@ def test_under_every_fixture_a_default_client_reaches_the_tests_cluster_or_none(
         text=True,
         check=False,
     )
-    assert "7 passed" in done.stdout, done.stdout
+    assert "10 passed in" in done.stdout, done.stdout

@@ -131,6 +131,7 @@ def test_a_rule_passes_if_it_is_optional_or_has_matched_a_deleted_or_pending_pod
 SHARED_RULES = """
     pytestmark = cluster(programs={"web": idle, "typo": idle})
     def test_without_pods(kube_server): pass
+    def test_without_a_cluster(): pass
     class TestWeb:
         def test_with_a_pod(self, kube_server): kube_server.client.apply(WEB)
 """
@@ -140,7 +141,7 @@ SHARED_RULES = """
 def test_a_shared_rule_must_match_in_one_of_its_tests(tmp_path: Path, workers: str) -> None:
     run = run_pytest(tmp_path, SHARED_RULES, "-n", workers)
     assert run.returncode == 1
-    assert "1 failed, 1 passed" in run.stdout
+    assert "1 failed, 2 passed" in run.stdout
     assert "rule typo=idle has matched no pod" in run.stdout
     assert "web=idle" not in run.stdout
 
@@ -195,6 +196,33 @@ def test_a_failed_check_in_a_pod_or_a_reconciler_fails_the_test(tmp_path: Path) 
         )
     ]
     assert all("charged twice" in text for text in failures.values())
+
+
+def test_a_check_that_a_server_in_a_pod_only_logs_fails_the_test(tmp_path: Path) -> None:
+    source = """
+        import aiohttp, aiohttp.web
+        @pytest.mark.asyncio
+        @pytest.mark.parametrize("path", ["asserts", "crashes"])
+        @cluster(programs={"web": idle}, manifests=WEB)
+        async def test_it(kube_cluster, path):
+            async def handle(request):
+                assert request.path != "/asserts", "charged twice"
+                raise OSError("no database")
+            await (runner := aiohttp.web.ServerRunner(aiohttp.web.Server(handle))).setup()
+            await aiohttp.web.TCPSite(runner, "127.0.0.1", 0).start()
+            async with aiohttp.request("GET", f"http://127.0.0.1:{runner.addresses[0][1]}/{path}"): pass
+            await runner.cleanup()
+    """
+    assert list(list_failures(tmp_path, source)) == ["test_it[asserts]"]
+
+
+def test_a_fault_without_a_hit_is_not_excused_by_an_expected_exception(tmp_path: Path) -> None:
+    source = """
+        def test_it(kube_server):
+            with pytest.raises(kube.ApiError), kube_server.faults.fail(verb="update"):
+                kube_server.client.get("pod/absent")
+    """
+    assert "optional=True" in list_failures(tmp_path, source)["test_it"]
 
 
 def test_the_markers_of_a_module_a_class_and_a_test_merge(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ from typing import Final
 NEVER_EXITS: Final = "kube-actors.dev/NeverExits"
 """The type of a pod condition. The kubelet sets it while such a container runs."""
 REMEDIES: Final = (
-    "Script it with sim.kube-actors.dev/exit-code or run-time (as an annotation or a rule), give the image a "
+    "Script it with sim.kube-actors.dev/exit-code or run-time (as the pod's annotation, or a rule), give the image a "
     "program, or use --runtime auto. Or let it exit with 0: --assume-success, or assume_success=True."
 )
 HELM_HOOK: Final = "helm.sh/hook"

@@ -48,9 +48,10 @@ class Rule:
 
     def __exit__(self, kind: object = None, *_: object) -> None:
         __tracebackhide__ = True
-        if kind is not None:  # the block may have ended before its request
-            self.must_hit = False
-        self.remove()
+        if kind is None:
+            self.remove()
+        else:  # the block may have ended before its request. If the test passes anyway, the plugin fails it.
+            self.deactivate()
 
     def __repr__(self) -> str:
         return f"<rule {self.id}: {self.spec.action}, {self.hits} hits>"

@@ -5,6 +5,11 @@ from collections.abc import Iterable, Sequence
 from kube.cri.interface import Mount
 
 
+def list_empty_volumes(mounts: Iterable[Mount]) -> frozenset[str]:
+    """Returns the mount paths, with a final slash, below which only the containers create files."""
+    return frozenset(f"{each.container_path.rstrip('/')}/" for each in mounts if not each.readonly)
+
+
 class SimulatedFiles:
     """The simulated files of one node, stored as paths that start with a volume's ``host_path``."""
 
@@ -12,7 +17,7 @@ class SimulatedFiles:
         self._paths: set[str] = set()
 
     def list_visible_paths(self, mounts: Sequence[Mount]) -> frozenset[str]:
-        return frozenset(
+        return list_empty_volumes(mounts).union(
             f"{mount.container_path}{path.removeprefix(mount.host_path)}"
             for mount in mounts
             for path in self._paths

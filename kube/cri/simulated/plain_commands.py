@@ -49,6 +49,7 @@ _OPERATIONS: Final[Mapping[str, Callable[[int, int], int]]] = {
 _COMPARISONS: Final[Mapping[str, Callable[[int, int], bool]]] = {
     f"-{name}": getattr(operator, name) for name in ("eq", "ne", "lt", "le", "gt", "ge")
 }
+_SYSTEM_FOLDER: Final = re.compile(r"^(?:/usr)?/bin/")
 _VARIABLE: Final = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 
 
@@ -83,7 +84,7 @@ def simulate_command(
     """Simulates a simple container command such as ``sleep``. Returns None if the command is not supported.
 
     ``variables`` is the container's environment, which is expanded only in shell scripts. ``files`` are the
-    paths that exist in the container's volumes.
+    paths that are known to exist. One that ends in a slash is a volume that has no other files.
     """
     if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
         return CommandEffects(inf, 0, ())
@@ -97,7 +98,7 @@ def simulate_command(
             if (branches := _IF_STATEMENT_PATTERN.fullmatch(script)) is not None:
                 script = branches[2] if _evaluate_test(branches[1], known, files) else branches[3] or ""
             return _simulate_statements(list(_split_statements(script.strip(), known)), shell.letters)
-        is_program = command[0].rpartition("/")[2] in ("sleep", "echo", "true", "false")
+        is_program = _SYSTEM_FOLDER.sub("", command[0]) in ("sleep", "echo", "true", "false")
         return _simulate_statements([("", list(command))], set()) if is_program else None
     except (_UnsupportedCommandError, ValueError):  # ValueError means an unclosed quote or an invalid number
         return PROBABLY_ENDLESS if shell and _runs_forever(shell.operands[0]) else None
@@ -121,7 +122,9 @@ def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str
             return _COMPARISONS[comparison](int(first), int(second))
         case [first, "=" | "==", second]:
             return first == second
-        case ["-r" | "-e" | "-f", path]:
+        case ["-r" | "-e" | "-f", path] if path in files or any(
+            each.endswith("/") and path.startswith(each) for each in files
+        ):
             return path in files
     raise _UnsupportedCommandError
 
@@ -140,12 +143,16 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
         if token["word"]:
             words += _expand_word(token["word"], variables)
         elif token["separator"]:
-            if words or token["separator"] != "\n":  # an && continues on the next line
+            if words:
                 yield sign, words
                 sign = token["separator"]
                 words = []
+            elif token["separator"] != "\n":  # a syntax error, but an && continues on the next line
+                raise _UnsupportedCommandError
         elif not token["blank"]:
             raise _UnsupportedCommandError
+    if sign == "&&":
+        raise _UnsupportedCommandError
 
 
 def _expand_word(word: str, variables: Mapping[str, str]) -> list[str]:
@@ -190,7 +197,7 @@ def _simulate_statements(statements: list[tuple[str, list[str]]], options: set[s
     shell = _Shell(options)
     # Also scan the statements after the end, to detect unsupported commands.
     for (sign, words), (next_sign, _) in pairwise([*statements, (";", list[str]())]):
-        if not words or (sign == "&&" and shell.code):
+        if sign == "&&" and shell.code:
             continue
         shell.run_statement(words)
         if shell.code and "e" in shell.options and next_sign != "&&":
@@ -222,7 +229,7 @@ class _Shell:
         elif self.loops and words == ["done"]:
             self._repeat_forever(*self.loops.pop())
         else:
-            self._run_command(words[0].rpartition("/")[2], words[1:])
+            self._run_command(_SYSTEM_FOLDER.sub("", words[0]), words[1:])
 
     def _run_command(self, name: str, arguments: list[str]) -> None:
         previous_code = self.code

@@ -18,6 +18,7 @@ from kube.base.streams import open_connection
 from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.log_file import GAP_NOTICE
+from kube.cri.simulated.files import list_empty_volumes
 from kube.cri.simulated.plain_commands import CommandEffects, simulate_command
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
@@ -152,7 +153,8 @@ def _simulate_in_container(container: SimulatedContainer, command: tuple[str, ..
     """Simulates a plain command with the container's variables, and the files that it has touched."""
     config = container.config or container.simulated_config
     files = frozenset(container.behaviour.touched)
-    effects = simulate_command(command, () if config is None else config.envs, files)
+    variables, mounts = ((), ()) if config is None else (config.envs, config.mounts)
+    effects = simulate_command(command, variables, files | list_empty_volumes(mounts))
     if effects is not None and effects.touched:
         container.behaviour = replace(container.behaviour, touched=tuple(files.union(effects.touched)))
     return effects

@@ -276,8 +276,14 @@ def iter_statically_known_env_vars(pod: Pod, container: Container) -> Iterator[t
 
 def iter_simulated_mounts(pod: Pod, container: Container) -> Iterator[Mount]:
     """Yields the container's mounts. A hostPath volume is shared by all pods on the node; any other volume is
-    private to the pod.
+    private to the pod. Only a volume that Kubernetes fills is read-only.
     """
     host_paths = {each.name: each.host_path.path for each in pod.spec.volumes if each.host_path is not None}
+    filled = {
+        each.name
+        for each in pod.spec.volumes
+        if each.config_map or each.secret or each.projected or each.downward_api or each.image
+    }
     for mount in container.volume_mounts:
-        yield Mount(mount.mount_path, host_paths.get(mount.name, f"{pod.metadata.uid}/{mount.name}"))
+        source = host_paths.get(mount.name, f"{pod.metadata.uid}/{mount.name}")
+        yield Mount(mount.mount_path, source, readonly=mount.name in filled)

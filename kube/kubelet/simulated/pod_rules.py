@@ -25,10 +25,11 @@ from kube.cri.simulated.behaviour import (
     has_exit_annotation,
     is_idle_image,
 )
+from kube.cri.simulated.files import list_empty_volumes
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
-from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
+from kube.kubelet.node.runtime_helper import iter_simulated_mounts, iter_statically_known_env_vars
 
 if TYPE_CHECKING:
     Labels = str | Mapping[str, str]
@@ -164,7 +165,8 @@ def iter_endless_containers(pod: Pod, script: Mapping[str, str]) -> Iterator[Con
         ):
             continue
         variables = tuple(iter_statically_known_env_vars(pod, each))
-        if default_behaviour("regular", pod.spec.restart_policy, command, variables) is UNKNOWN_END:
+        files = list_empty_volumes(iter_simulated_mounts(pod, each))
+        if default_behaviour("regular", pod.spec.restart_policy, command, variables, files) is UNKNOWN_END:
             yield each
 
 

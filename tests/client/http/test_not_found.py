@@ -9,6 +9,10 @@ import pytest
 from aiohttp import web
 
 from kube import ApiError, Client, Cluster, Informer, Kubeconfig, NotFoundError
+from kube.client.http.codec import decode_response
+from kube.api.resources.extension import POD_METRICS, RESOURCE_LIST
+from kube.client.interface import Request, RequestOptions
+
 from kube.base.wire import pem
 
 CRD = """
@@ -102,3 +106,9 @@ async def test_an_informer_keeps_its_objects_while_a_gateway_answers_404():
         for _ in range(2):  # the second list shows that the informer has handled the first one's failure
             await asyncio.wait_for(gateway.refused_lists.get(), 60)
         assert (deleted, len(informer.lister.list())) == ([], 1)
+
+
+@pytest.mark.parametrize("verb", ["list", "get", "delete"])
+def test_a_gateways_empty_success_is_no_answer(verb):
+    with pytest.raises(ApiError, match="is not a Kubernetes object"):
+        decode_response(Request(verb=verb, resource=POD_METRICS), b'{"status": "ok"}')

@@ -63,13 +63,17 @@ ONCE = """
         (ODD, "3", CommandEffects(0, 1, ())),
         (ODD, "4", CommandEffects(0, 0, ())),
         (ONCE, "7", CommandEffects(0, 42, (), ("/data/foo-7",))),
+        ("if [ -f /etc/passwd ]; then exit 1; fi", "1", None),
+        ("true &&", "1", None),
+        ("true;; true", "1", None),
+        ("./true", "1", None),
         (ONCE, "8", CommandEffects(0, 0, ())),
         ("if [ $(( $NUMBER * 2 )) -gt 5 ]; then echo big; fi", "3", CommandEffects(0, 0, ((0, "big"),))),
         ('if [ "$NUMBER" = 3 ]; then sleep 5; fi', "4", CommandEffects(0, 0, ())),
     ],
 )
 def test_if_branches_are_simulated(script, number, expected):
-    assert simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/foo-8",))) == expected
+    assert simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/", "/data/foo-8"))) == expected
 
 
 @pytest.mark.parametrize(

@@ -103,6 +103,7 @@ class ProcessPod:
 def create_process_cluster(**settings):
     return Cluster(
         programs={"web": "host-image"},
+        runtime="simulated",
         controllers=CONTROLLERS,
         scheduler=False,
         shutdown_grace_period=GRACE,

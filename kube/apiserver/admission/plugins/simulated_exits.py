@@ -69,6 +69,10 @@ class SimulatedExitsPlugin:
 
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
         obj = ctx.object
+        if not isinstance(obj, Pod):
+            for key in obj.metadata.annotations:
+                if key.startswith("sim.kube-actors.dev/"):
+                    ctx.warn(f"the annotation {key} has no effect here: move it to the pod template")
         if isinstance(obj, Pod):
             # Only the Job controller would see a warning about a Job's pod.
             if obj.spec.restart_policy == "Always" or _find_job_name(obj):
