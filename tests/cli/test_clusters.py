@@ -94,7 +94,7 @@ def test_two_clusters_have_their_own_names_and_kubeconfigs(run: Run, tmp_path: P
         assert b"<title>Kubernetes</title>" in page.read()
     assert run("why", "service/kubernetes").stdout.startswith("Service default/kubernetes: ")
 
-    assert run("down").stdout == 'Stopped the cluster "default".\n'
+    assert run("down", "default").stdout == 'Stopped the cluster "default".\n'
     assert listed(run) == {"default-2": "running"}
     assert unique_process_id(first["pid"]) == ""
 

@@ -73,7 +73,7 @@ async def succeed(_pod):
         (build_pod("a", annotations={f"{SIM}exit-code": "3"}), {}, "Failed"),
         (build_pod("a", annotations={f"{SIM}run-time": "1m"}), {}, "Succeeded"),
         (build_pod("a"), {"simulation": {"pods": [{"script": {"exit-code": 0}}]}}, "Succeeded"),
-        (build_pod("a"), {"programs": {"migrate": succeed}}, "Succeeded"),
+        (build_pod("a", UNKNOWN | {"command": []}), {"programs": {"migrate": succeed}}, "Succeeded"),
         (build_pod("a"), {"assume_success": True}, "Succeeded"),
         (build_pod("a"), {"assume_success": True, "simulation": {"strict": True}}, "Failed"),
     ],

@@ -7,7 +7,7 @@ NEVER_EXITS: Final = "kube-actors.dev/NeverExits"
 """The type of a pod condition. The kubelet sets it while such a container runs."""
 REMEDIES: Final = (
     "Script it with sim.kube-actors.dev/exit-code or run-time (as the pod's annotation, or a rule), give the image a "
-    "program, or use --runtime auto. Or let it exit with 0: --assume-success, or assume_success=True."
+    "program, or use --runtime oci. Or let it exit with 0: --assume-success, or assume_success=True."
 )
 HELM_HOOK: Final = "helm.sh/hook"
 HOOK_OF_JOB: Final = "kube-actors.dev/helm-hook"

@@ -126,12 +126,10 @@ def encode_query(request: Request) -> Iterator[tuple[str, str]]:
 def decode_response(request: Request, data: bytes) -> Any:
     """Decodes a successful response to an object, list or Status. Raises ApiError if it cannot be decoded."""
     resource = request.resource
-    if b'"kind"' not in data:  # a gateway's {} must not count as an empty list, or as a finished write
-        message = (
-            f"the server's response for {resource.group_resource} is not a Kubernetes object: {data[:100]!r}"
-        )
-        raise ApiError(500, INTERNAL_ERROR, message)
     try:
+        # A gateway's {} must not count as an empty list, or as a finished write.
+        if b'"kind"' not in data and b'"items"' not in data and b'"metadata"' not in data:
+            raise msgspec.DecodeError(f"{data[:100]!r} is not a Kubernetes object")
         if request.verb == "list":
             return _decode_list(resource.objects, data)
         if request.verb in ("get", "update", "patch") and not request.subresource:

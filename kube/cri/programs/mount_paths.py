@@ -12,7 +12,7 @@ from typing import Final
 
 from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.entry_points import build_base_environment, build_entry_point, get_python
-from kube.cri.programs.rule_mounts import find_host_path
+from kube.cri.programs.rule_mounts import build_read_only_mount, find_host_path
 from kube.cri.programs.rules import ImageRule
 
 _SYSTEM_CODE: Final = (
@@ -62,7 +62,7 @@ def list_files_below_temporary_volumes(
         for path in list_needed_paths(rule, container, environment)
         for folder in covered.intersection(path.parents)
     }
-    return [Mount(each, each, readonly=True) for each in sorted(entries - own) if Path(each).exists()]
+    return [build_read_only_mount(each, each) for each in sorted(entries - own) if Path(each).exists()]
 
 
 def has_files(path: str) -> bool:

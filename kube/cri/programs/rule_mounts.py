@@ -5,6 +5,8 @@ import posixpath
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path, PurePosixPath
 
+from msgspec.structs import replace
+
 from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.rules import ImageRule
 
@@ -27,9 +29,14 @@ def choose_working_dir(rule: ImageRule, container: ContainerConfig) -> str:
     return container.working_dir if rule.host_image and container.working_dir else rule.working_dir
 
 
+def build_read_only_mount(path: str, source: str) -> Mount:
+    """It also covers the mounts below the source, such as those of the nodes in a data directory."""
+    return Mount(path, source, readonly=True, recursive_read_only=True)
+
+
 def list_rule_mounts(rule: ImageRule) -> list[Mount]:
     return [
-        Mount(path, source, readonly=path not in rule.writable_mounts)
+        Mount(path, source) if path in rule.writable_mounts else build_read_only_mount(path, source)
         for path, source in sorted(rule.mounts.items())
     ]
 
@@ -57,5 +64,5 @@ def _split_around(mount: Mount, covering: Sequence[str]) -> Iterator[Mount]:
     names = {each.removeprefix(prefix).partition("/")[0] for each in covering if each.startswith(prefix)}
     for entry in sorted(os.scandir(mount.host_path), key=lambda each: each.name):
         if not entry.is_symlink() or Path(entry).exists():
-            inner = Mount(prefix + entry.name, entry.path, readonly=mount.readonly)
+            inner = replace(mount, container_path=prefix + entry.name, host_path=entry.path)
             yield from _split_around(inner, covering) if entry.name in names else (inner,)

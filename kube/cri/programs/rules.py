@@ -26,6 +26,7 @@ Interface = Literal["auto", "asgi", "asgi2", "wsgi", "aiohttp", "coroutine"]
 
 IgnorableField = Literal[
     "command",
+    "workingDir",
     "initContainers",
     "startupProbe",
     "readinessProbe",

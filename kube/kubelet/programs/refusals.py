@@ -46,6 +46,11 @@ def explain_refusal(
     if not is_command_honoured and _is_command_displaced(spec, container, rule):
         gaps.append(("command", f"the rule's program would run in place of the pod's command. {remedy}"))
     paths = [mount_path(each) for each in container.volume_mounts]
+    folder = container.working_dir.rstrip("/")
+    is_in_volume = any(f"{folder}/".startswith(f"{each}/") for each in paths)
+    if is_in_volume and rule.is_process and not (is_virtual or rule.host_image or rule.working_dir == folder):
+        remedy_in_rule = f"Set workingDir: {folder} in the rule, and name its script by an absolute path"
+        gaps.append(("workingDir", f"the program would not run in its volume. {remedy_in_rule}"))
     for name, handler in _list_handlers(container).items():
         if handler.exec is not None and not runs_commands:
             command = handler.exec.command

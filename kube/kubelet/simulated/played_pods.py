@@ -33,11 +33,13 @@ from kube.cri.simulated.behaviour import (
     default_behaviour,
     resolve_behaviour,
 )
+from kube.cri.simulated.files import list_empty_volumes
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.cri.simulated.stats import build_sandbox_stats
 from kube.cri.stats import PodSandboxStats
 from kube.kubelet.container import find_container_status
+from kube.kubelet.node.runtime_helper import iter_simulated_mounts
 
 _POLL_SECONDS: Final = 1.0
 """How often the reader of a log checks whether the container still runs."""
@@ -178,7 +180,8 @@ def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus
     kind = "init" if container in pod.spec.init_containers else ""
     variables = tuple((each.name, each.value) for each in container.env)
     command = (*container.command, *container.args)
-    default = default_behaviour(kind, pod.spec.restart_policy, command, variables)
+    files = list_empty_volumes(iter_simulated_mounts(pod, container))
+    default = default_behaviour(kind, pod.spec.restart_policy, command, variables, files)
     rng = random.Random(status.id)
     try:
         return resolve_behaviour(

@@ -18,7 +18,7 @@ from kube.client.typed import TypedClient
 from kube.sdk.client import Client
 from kube.sdk.webhooks import configuration
 from kube.sdk.webhooks.configuration import Address, Route
-from kube.sdk.webhooks.replicas import add_replica, remove_replicas
+from kube.sdk.webhooks.replicas import add_replica, has_other_replica, remove_replicas
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Admission
 
@@ -83,12 +83,14 @@ async def _install(name: str, routes: Mapping[str, Route], client: Client, ident
 
 
 async def _uninstall(name: str, client: Client, cluster: InProcessWebhooks) -> None:
-    ended = (cluster.control_plane,)
+    typed, ended = TypedClient(client.transport), (cluster.control_plane,)
     for kind in _KINDS:
         try:
             with suppress(ClientClosedError):
-                await remove_replicas(
-                    TypedClient(client.transport), kind, name, ended, keeps_last=cluster.has_lasting_store
+                # A replica of another version may go on without any webhook of this kind.
+                keeps_last = cluster.has_lasting_store and not await has_other_replica(
+                    typed, _KINDS, name, ended
                 )
+                await remove_replicas(typed, kind, name, ended, keeps_last=keeps_last)
         except ApiError as error:
             get_logger(USER).warning(f"cannot delete the {kind.__name__} {name}", error=str(error))

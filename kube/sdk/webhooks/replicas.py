@@ -3,7 +3,7 @@
 The record is an annotation, so the configuration's resourceVersion orders one replica's start and another's stop.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -73,16 +73,30 @@ async def remove_replicas(
         return
 
 
+async def has_other_replica(
+    client: TypedClient, kinds: Iterable[type[Any]], name: str, ended: Collection[str]
+) -> bool:
+    for kind in kinds:
+        with suppress(NotFoundError):
+            if _list_remaining(await client.get(kind, name), ended):
+                return True
+    return False
+
+
 def has_replica_record(configuration: Any) -> bool:
     return _ANNOTATION in configuration.metadata.annotations
 
 
-def _without_replicas(old: Any, ended: Collection[str] | None, *, keeps_last: bool) -> Any:
-    replicas = {
+def _list_remaining(old: Any, ended: Collection[str] | None) -> dict[str, _Replica]:
+    return {
         identity: each
         for identity, each in _read_replicas(old).items()
         if ended is not None and identity not in ended and not has_process_exited(each.process)
     }
+
+
+def _without_replicas(old: Any, ended: Collection[str] | None, *, keeps_last: bool) -> Any:
+    replicas = _list_remaining(old, ended)
     if keeps_last and not replicas:
         return _with_replicas(old, {})
     served = _list_served(replicas)

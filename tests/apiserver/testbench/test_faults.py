@@ -240,8 +240,10 @@ async def test_a_fault_without_a_hit_raises_once_when_it_ends(cluster: Cluster) 
 
 
 async def test_a_fault_without_a_hit_does_not_hide_the_error_of_its_block(cluster: Cluster) -> None:
-    with pytest.raises(KeyError), cluster.faults.drop():
+    with pytest.raises(KeyError), cluster.faults.drop() as rule:
         raise KeyError
+    with pytest.raises(AssertionError, match="never matched"):
+        rule.require_hit()
 
 
 async def test_a_clusters_block_raises_for_a_fault_that_is_left_without_a_hit() -> None:

@@ -179,7 +179,7 @@ def test_no_write_is_lost_no_node_has_two_owners_and_no_invalid_object_is_admitt
             history.stop(node)
     stored = history.list_keys("/registry/configmaps/default/")
     assert not [name for name in stored if name.startswith("bad-")]
-    assert not history.list_keys("/registry/validatingwebhookconfigurations/")
+    assert history.list_keys("/registry/validatingwebhookconfigurations/") == {"configmaps"}
     for node in NODES:
         assert set(history.read("objects", node)) <= stored
         assert not history.read("violations", node)

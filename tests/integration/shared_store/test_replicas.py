@@ -37,14 +37,15 @@ async def require_rejection(cluster):
     [None, Webhook(Secret, validate=reject), Webhook(Secret, default=reject)],
     ids=["equal", "another kind", "only mutating"],
 )
-async def test_a_webhook_stays_until_its_last_replica_stops(store, other):
+async def test_a_webhook_works_until_its_last_replica_stops_and_then_fails_closed(store, other):
     async with Cluster(store=store) as first:
         async with run_operator(first):
             async with Cluster(store=store) as second, run_operator(second, other):
                 await require_rejection(first)
             await require_rejection(first)
             await first.client.apply("{apiVersion: v1, kind: Secret, metadata: {name: allowed}}")
-        assert not (await first.client.list("validatingwebhookconfigurations")).items
+        with pytest.raises(ApiError, match="is not running"):
+            await first.client.apply(INVALID)
 
 
 async def test_a_replica_may_start_at_any_moment_of_the_stop_of_another(store):
