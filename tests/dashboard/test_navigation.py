@@ -97,12 +97,33 @@ async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes
         await enter(browser, "#namespace", "")
         await browser.until(f"{NAMES} == 'web-c,web-b'")
         await click(browser, "#filters button", "failing")
-        for text, names in (("team=payments", "web-a,web-a"), ("team= shop/", "web-a,web-b")):
+        for text, names in (("team=payments", "web-a,web-a"), ("team= shop/", "web-a,web-b"), ("team != payments, shop/", "db,web-b"), ("team in (a, payments-eu)", "web-b"), ("team notin (payments,payments-eu) web", "web-c")):
             await enter(browser, "#search", text)
             await browser.until(f"{NAMES} == arguments[0]", names)
         await enter(browser, "#search", "team=till")
         await click(browser, "#views button", "Resources")
         await browser.until(f"{NAMES} == 'till'")
+
+
+async def test_a_reload_and_the_back_button_keep_the_scroll_position():
+    pods = [build_pod(f"web-{number}") for number in range(80)]
+    async with Cluster(manifests=pods, **LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+        await browser.open(page.link)
+        await browser.until("(document.querySelector('#list').scrollTop = 900) == history.state?.scrollTop")
+        await browser.call("POST", "/refresh")
+        await browser.until("document.querySelector('#list').scrollTop == 900")
+        await click(browser, "#views button", "Nodes")
+        await browser.until(f"{NAMES}.startsWith('node-0')")
+        await browser.call("POST", "/back")
+        await browser.until("document.querySelector('#list').scrollTop == 900")
+
+
+async def test_an_address_of_something_that_does_not_exist_says_so():
+    async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
+        await browser.open(page.link)
+        await browser.run("location.search = 'view=resources&table=apis/a.example/v1/cakes&open=Pod//default/typo/'")
+        await browser.until(TEXT, "#empty", "no kind at apis/a.example/v1/cakes")
+        await browser.until(TEXT, ".facts", "not found")
 
 
 async def test_ten_tabs_work_at_once_each_with_a_log():

@@ -89,7 +89,7 @@ async def test_a_running_cluster_renews_all_certificates(
     async with Cluster(**BARE, clock=clock) as cluster:
         instance = cluster.loopback.instance
         kubeconfig.write(path, cluster.kubeconfig())
-        writer = asyncio.create_task(up_process._renew_kubeconfig(cluster, cluster.kubeconfig(), path))
+        writer = asyncio.create_task(up_process._renew_kubeconfig(cluster, cluster.kubeconfig(), [path]))
 
         async def are_fresh() -> set[bool]:
             connection = kubeconfig.load(path).connection()

@@ -7,6 +7,7 @@ const NO_ACCESS =
   "in cluster.dashboard_link.";
 
 const broken = new Set();
+let heardAt = Date.now();
 let lostAt = null;
 let isDenied = false;
 
@@ -14,7 +15,8 @@ let isDenied = false;
 export function reportConnection(source, works) {
   if (works) broken.delete(source);
   else broken.add(source);
-  lostAt = broken.size ? (lostAt ?? Date.now()) : null;
+  lostAt = broken.size ? (lostAt ?? heardAt) : null;
+  if (works) heardAt = Date.now();
   show();
 }
 

@@ -113,7 +113,8 @@ function showFacts() {
     Event: [reason, namespace],
     Other: [kind, group, namespace],
   }[type];
-  setText(facts, [status, ...texts, !isDeleted && time && age(time)].filter(Boolean).join(" · "));
+  const state = isDeleted && !shown.uid ? "not found" : status;
+  setText(facts, [state, ...texts, !isDeleted && time && age(time)].filter(Boolean).join(" · "));
 }
 
 const sections = (item) => objectSections(item, onRead, ending.signal);

@@ -39,7 +39,7 @@ export function logSection({ namespace, name, uid }, signal) {
 
   choice.addEventListener("change", () => {
     chosen = choice.value;
-    print(output, "…");
+    output.textContent = "…";
   });
   poll(signal, refresh, PAUSE);
   return section;
@@ -54,9 +54,14 @@ function showContainers(choice, { containers, initContainers = [] }, statuses) {
   choice.replaceChildren(...options.map(([value, text]) => make("option", { value }, text)));
 }
 
+/** New lines are appended. Old ones are dropped only while the user neither reads further up nor selects any. */
 function print(output, text) {
-  if (isKnown(output, [text])) return;
+  const old = output.textContent;
   const isAtEnd = output.scrollTop + output.clientHeight >= output.scrollHeight - 4;
-  output.textContent = text;
-  if (isAtEnd) output.scrollTop = output.scrollHeight;
+  const { isCollapsed, anchorNode } = getSelection();
+  const isSelecting = !isCollapsed && output.contains(anchorNode);
+  if (text === old) return;
+  if (text.startsWith(old)) output.append(text.slice(old.length));
+  else if (isAtEnd && !isSelecting) output.textContent = text;
+  if (isAtEnd && !isSelecting) output.scrollTop = output.scrollHeight;
 }

@@ -80,18 +80,25 @@ function showView(next) {
   element("columns").className = view.widths ? "resources" : tab;
   element("columns").replaceChildren(...columns);
   element("list").className = view.width ? "tiles" : "";
-  list.show(tab === "map" ? null : { ...view, open });
+  list.show(tab === "map" ? null : { ...view, open }, history.state?.scrollTop);
 }
 
 const inNamespace = ({ items }) =>
   [...items.values()].filter(({ namespace }) => !place.namespace || !namespace || namespace === place.namespace);
 
-/** A word such as team=payments or team= also matches that label. */
-function toMatcher(word) {
-  const [key, value] = word.split(/==?/);
-  const isLabel = ([name, text]) => name.toLowerCase() === key && (!value || text.toLowerCase() === value);
-  const hasLabel = (labels) => value !== undefined && Object.entries(labels ?? {}).some(isLabel);
-  return ({ text, labels }) => text.includes(word) || hasLabel(labels);
+/** A term is a word, or a requirement of a label selector, such as team=payments, team= or team notin (a, b). */
+function parseSearch(text) {
+  const tidy = text.toLowerCase().replaceAll(/\s*(!=|==?)\s*/g, "$1");
+  return (tidy.match(/[^\s,]+\s+(?:not)?in\s*\([^)]*\)|[^\s,]+/g) ?? []).map(toMatcher);
+}
+
+function toMatcher(term) {
+  const [, key, operator, rest = ""] = term.match(/^(.+?)(!=|==?|\s+(?:not)?in\s*\()([^)]*)/) ?? [];
+  const values = rest.split(/[\s,]+/).filter(Boolean);
+  const isLabel = ([name, text]) => name.toLowerCase() === key && (!rest || values.includes(text.toLowerCase()));
+  const hasLabel = (labels) => Object.entries(labels ?? {}).some(isLabel);
+  if (/!=|notin/.test(operator)) return ({ labels }) => !hasLabel(labels);
+  return ({ text, labels }) => text.includes(term) || hasLabel(labels);
 }
 
 function describeEmptyList(all) {
@@ -101,7 +108,7 @@ function describeEmptyList(all) {
 }
 
 function draw() {
-  const matchers = place.search.toLowerCase().split(/[\s,]+/).filter(Boolean).map(toMatcher);
+  const matchers = parseSearch(place.search);
   const only = Object.hasOwn(view.states, place.only) ? place.only : "";
   const sorted = Math.max(0, view.columns.findIndex(([title, compare]) => compare && title === place.sort));
   [...element("columns").children].forEach((column, at) => column.setAttribute("aria-pressed", at === sorted));
@@ -181,6 +188,9 @@ element("mark").addEventListener("click", () => chooseTab("controlPlane"));
 // Back undoes a whole search, and not each letter.
 search.addEventListener("input", () => {
   go({ search: search.value }, { replace: Boolean(place.search && search.value) });
+});
+element("list").addEventListener("scrollend", ({ target: { scrollTop } }) => {
+  if (scrollTop || list.hasItems) history.replaceState({ scrollTop }, "");
 });
 picker.addEventListener("change", () => go({ namespace: picker.value }));
 document.addEventListener("keydown", (event) => {

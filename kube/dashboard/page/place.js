@@ -22,7 +22,8 @@ function toAddress(place) {
 export function go(changes, { replace = false } = {}) {
   const address = toAddress({ ...readPlace(), ...changes });
   if (address === toAddress(readPlace())) return;
-  history[replace ? "replaceState" : "pushState"](null, "", address);
+  const keepsList = Object.keys(changes).every((field) => field === "open");
+  history[replace ? "replaceState" : "pushState"](keepsList ? history.state : null, "", address);
   changed();
 }
 

@@ -24,7 +24,8 @@ export function followKinds(element, { namespace, table }, show, signal) {
       setText(button.lastChild, count?.toLocaleString("en") ?? "?");
     }
     const kind = kinds.find(({ path }) => path === table);
-    if (!kind) return go({ table: element.querySelector("button").value }, { replace: true });
+    if (!table) return go({ table: element.querySelector("button").value }, { replace: true });
+    if (!kind) return isFollowing || show(problemView(`The cluster has no kind at ${table}.`));
     if (!isFollowing) followTable(kind, namespace, show, signal);
     isFollowing = true;
   });
@@ -55,6 +56,8 @@ function followTable(kind, namespace, show, signal) {
   pollTable(signal, show, load);
 }
 
+const problemView = (problem) => ({ ...textRows([]), id: "problem", items: new Map(), columns: [], problem });
+
 /** Calls `show` with each view that `load` returns. During an outage the last one stays, and says that it is old. */
 export function pollTable(signal, show, load) {
   let last;
@@ -64,7 +67,7 @@ export function pollTable(signal, show, load) {
       next = last = await load();
     } catch (error) {
       if (last && isOutage(error)) next = { ...last, isOld: true, note: "This is the last known list." };
-      else next = { ...textRows([]), id: "problem", items: new Map(), columns: [], problem: error.message };
+      else next = problemView(error.message);
     }
     if (!signal.aborted) show(next);
   });

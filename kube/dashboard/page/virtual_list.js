@@ -10,6 +10,7 @@ export class VirtualList {
   #items = [];
   #view;
   #active = 0;
+  #firstScrollTop = 0;
   #chosen = null;
   /** The `uid` of the item that the user has moved to. The selection stays with it when the order changes. */
 
@@ -25,9 +26,10 @@ export class VirtualList {
   /**
    * Changes what is shown. A view has the `height` of an item in pixels and, if there are several in a row,
    * their minimum `width`; `create` builds an empty element, `update` fills it with an item, and `open` is
-   * called for a chosen item. Without a view the list does nothing.
+   * called for a chosen item. Without a view the list does nothing. `scrollTop` applies once it has items.
    */
-  show(view) {
+  show(view, scrollTop = 0) {
+    this.#firstScrollTop = scrollTop;
     this.#view = view;
     this.#slots = [];
     this.#items = [];
@@ -41,6 +43,13 @@ export class VirtualList {
     this.#items = items;
     if (this.#chosen) this.#active = Math.max(0, items.findIndex(({ uid }) => uid === this.#chosen));
     this.draw();
+    if (!items.length || !this.#firstScrollTop) return;
+    this.#element.scrollTop = this.#firstScrollTop;
+    this.#firstScrollTop = 0;
+  }
+
+  get hasItems() {
+    return this.#items.length > 0;
   }
 
   get #perRow() {

@@ -148,7 +148,7 @@ def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> It
 
 
 def _render_div_per_result(results: Sequence[Result], part: Callable[[Result], str]) -> str:
-    return "".join([f"<div>{part(result)}</div>" for result in results])
+    return "".join([f'<div data-name="{escape(each.name)}">{part(each)}</div>' for each in results])
 
 
 def _render_heading(result: Result) -> str:

@@ -88,6 +88,7 @@ footer { color: var(--dim); font-size: 12.5px; margin-top: 12px; }
 @media (max-width: 640px) {
   body { padding: 20px 12px; }
   figure:has(table), details:has(table) { padding-inline: 10px; }
+  .several section > [data-name]::before { content: attr(data-name); font-weight: 600; }
   table { font-size: 11px; }
   th, td { padding-inline: 2px; white-space: normal; }
   td:first-child { overflow-wrap: anywhere; }
