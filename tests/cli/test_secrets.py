@@ -361,7 +361,7 @@ def image_pull(machine: Machine) -> str:
 ROWS: dict[str, Row | str] = {
     "why": why,
     "requests": commands("requests", "requests -o json", "requests --role a"),
-    "fault add": commands("fault add delay --resource=secrets --seconds=1ms", "fault list", "fault delete --all"),
+    "fault add": commands("fault add delay --resource=secrets --seconds=1ms --optional", "fault list", "fault delete --all"),
     "fault list": "see fault add",
     "fault delete": "see fault add",
     "fault stop": "it prints only the number of a member",

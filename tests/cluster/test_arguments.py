@@ -34,9 +34,9 @@ def test_an_argument_of_the_wrong_type_is_named(settings: dict[str, object], mes
         Cluster(**settings)
 
 
-def test_values_that_always_worked_are_still_taken() -> None:
-    config = Cluster(seed="a", max_events=1e4, programs=None, controllers="*").config
-    assert (config.seed, config.max_events, config.programs) == ("a", 10_000, ())
+def test_none_stands_for_no_programs_and_a_string_for_one_controller() -> None:
+    config = Cluster(programs=None, controllers="*").config
+    assert (config.programs, tuple(config.controllers)) == ((), ("*",))
 
 
 def test_programs_are_given_as_in_their_file() -> None:

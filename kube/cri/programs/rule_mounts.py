@@ -5,8 +5,6 @@ import posixpath
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path, PurePosixPath
 
-from msgspec.structs import replace
-
 from kube.cri.interface import ContainerConfig, Mount
 from kube.cri.programs.rules import ImageRule
 
@@ -31,7 +29,9 @@ def choose_working_dir(rule: ImageRule, container: ContainerConfig) -> str:
 
 def build_read_only_mount(path: str, source: str) -> Mount:
     """It also covers the mounts below the source, such as those of the nodes in a data directory."""
-    return Mount(path, source, readonly=True, recursive_read_only=True)
+    return Mount(
+        path, source, readonly=True, recursive_read_only=Path(source).is_dir()
+    )  # crun 1.8 fails for a file
 
 
 def list_rule_mounts(rule: ImageRule) -> list[Mount]:
@@ -64,5 +64,5 @@ def _split_around(mount: Mount, covering: Sequence[str]) -> Iterator[Mount]:
     names = {each.removeprefix(prefix).partition("/")[0] for each in covering if each.startswith(prefix)}
     for entry in sorted(os.scandir(mount.host_path), key=lambda each: each.name):
         if not entry.is_symlink() or Path(entry).exists():
-            inner = replace(mount, container_path=prefix + entry.name, host_path=entry.path)
+            inner = (build_read_only_mount if mount.readonly else Mount)(prefix + entry.name, entry.path)
             yield from _split_around(inner, covering) if entry.name in names else (inner,)

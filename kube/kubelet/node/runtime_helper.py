@@ -259,7 +259,7 @@ def _needs_full_container_config(container: Container, script: Mapping[str, str]
     return (
         (bool(script) and "memory" in container.resources.limits)
         or any(each.value_from is not None for each in container.env)
-        or any("touch " in each for each in (*container.command, *container.args))
+        or any("touch " in each or "[ -" in each for each in (*container.command, *container.args))
     )
 
 

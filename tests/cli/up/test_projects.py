@@ -101,8 +101,11 @@ def test_after_an_edit_it_starts_and_prints_the_commands_that_resolve_what_is_le
         terminal.wait_for_log(r"statefulset/db \(pod db-0\) is not ready.*Create the Secret credentials")
     edited = {"a.json": build_workload("db", "StatefulSet"), "b.json": build_pod(args=["2"]), "c.yaml": ""}
     write(tmp_path / "k8s", edited)
+    assert "To replace pod/web" in terminal.run("kube up --port 0 -f k8s --data-dir data", code=1)
+    with terminal.up("--data-dir data"):
+        terminal.run("kubectl delete pod/web")
     with terminal.up("-f k8s --data-dir data"):
-        for target in ("secret/a", "pod/web", "pod db-0"):
+        for target in ("secret/a", "pod db-0"):
             terminal.run(terminal.wait_for_log(f"kubectl --kubeconfig .* delete {target}.*"))
         terminal.run("kubectl rollout status statefulset/db")
     with terminal.up("-f k8s --data-dir data") as output:

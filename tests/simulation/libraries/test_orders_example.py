@@ -46,8 +46,8 @@ def test_no_order_is_lost_in_a_rollout_or_in_a_partition_from_either_server(post
     rules = [
         ImageRule(image="orders/api", app="api:app", directory=str(EXAMPLE)),
         ImageRule(image="orders/worker", app="worker:main()", directory=str(EXAMPLE)),
-        ImageRule(image="postgres", address=postgres),
-        ImageRule(image="redis", address=redis),
+        ImageRule(image="postgres", address=postgres, ignore=["command", "readinessProbe"]),
+        ImageRule(image="redis", address=redis, ignore=["readinessProbe"]),
     ]
     statuses = []
     states = simulate(test, programs=rules, manifests=EXAMPLE / "k8s")
