@@ -74,9 +74,9 @@ class App:
             self.may_listen.set()
             for kind in KINDS[:2]:
                 await cluster.client.wait_for(kind, "w", timeout=120)
-            async with Operator(webhooks=[Webhook(Deployment, validate=lambda _: None)]).running(
-                cluster.client
-            ):
+            # With the policy Fail, the next start could not apply its Deployment until this point.
+            webhook = Webhook(Deployment, validate=lambda _: None, failure_policy="Ignore")
+            async with Operator(webhooks=[webhook]).running(cluster.client):
                 for _ in range(10):
                     await self.make_random_call(cluster)
                 if ending != "stop":

@@ -215,7 +215,7 @@ class WebhookClient:
                 server_name=trust.server_name,
                 is_guarded=target.is_guarded,
             )
-            response = await connect_with_retry(send)
+            response: aiohttp.ClientResponse = await connect_with_retry(send)
             attempt.code = response.status
         return response
 
