@@ -90,7 +90,7 @@ def test_containers_share_a_checked_library(run_shop):
 
 
 def test_a_compiled_library_fails_a_test_with_two_containers_until_it_is_checked(run_shop):
-    source = "import json, aiohttp, kube, tickets, psutil\ndef unused(): import missing, numpy"
+    source = "import json, aiohttp, kube, tickets, psutil\ndef unused(): import missing, re2"
     with pytest.raises(
         RuntimeError, match=r'state of psutil\. Only real time .* checked_modules=\["psutil"\]'
     ):
