@@ -74,4 +74,4 @@ def _encode_request_headers(authority: str) -> bytes:
         ("content-type", "application/grpc"),
         ("te", "trailers"),
     )
-    return hpack.Encoder().encode(headers)
+    return hpack.Encoder().encode(headers, huffman=False)

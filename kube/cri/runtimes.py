@@ -12,7 +12,7 @@ from kube.base.unpatched import asyncio
 from kube.cri.host import cgroups, programs
 from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, suggest_running_as_root
-from kube.cri.host.user_namespace import check_subordinate_ids
+from kube.cri.host.user_namespace import check_mapped_ids, check_subordinate_ids
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.programs.isolation import WITHOUT_ISOLATION, needs_container
@@ -124,6 +124,8 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
     if is_root():
         require_cap_sys_admin()
         cgroups.require_cgroup_controllers()
+        if name != PROCESS and (finding := check_mapped_ids()):
+            raise UnsupportedHostError(finding)
     elif name == "containerd":
         raise UnsupportedHostError(suggest_running_as_root("containerd needs root", name))
     elif name == "oci" and (finding := check_subordinate_ids()):  # the files of images have many owners

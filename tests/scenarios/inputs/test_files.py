@@ -81,7 +81,7 @@ def test_rows_after_the_end_are_reported(tmp_path: Path) -> None:
     (tmp_path / "jobs.csv").write_text("time\n0\n49\n50\n")
     (warning,) = load_scenario(tmp_path / "s.yaml").warnings
     assert warning.endswith("jobs.csv: 1 of 3 rows come after the end of the simulation")
-    (tmp_path / "jobs.csv").write_text("time\n46053.33\n")
+    (tmp_path / "jobs.csv").write_text("time\n60\n")
     with pytest.raises(ConfigFileError, match=r"s\.yaml:3: .*arrivals\.trace: 1 of 1 rows"):
         load_scenario(tmp_path / "s.yaml")
 
