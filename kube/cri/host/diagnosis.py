@@ -25,12 +25,7 @@ def diagnose_failure(message: str, folder: Path) -> HostCheckResult:
     directory.
     """
     of_overlay = check_overlay_support(folder) if "overlay" in message else None
-    return (
-        of_overlay
-        or diagnose_userns_error(message)
-        or _diagnose_root_only_user_namespace(message)
-        or HostCheckResult(message)
-    )
+    return of_overlay or diagnose_userns_error(message) or HostCheckResult(message)
 
 
 def check_overlay_support(folder: Path) -> HostCheckResult | None:
@@ -44,13 +39,6 @@ def check_overlay_support(folder: Path) -> HostCheckResult | None:
         "Put TMPDIR, KUBE_IMAGE_DIR and any --data-dir on a local disk or a volume, or in memory",
         f"{mount} && export TMPDIR={_TMPFS_MOUNT_POINT} KUBE_IMAGE_DIR={_TMPFS_MOUNT_POINT}/images",
     )
-
-
-def _diagnose_root_only_user_namespace(message: str) -> HostCheckResult | None:
-    if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
-        remedy = "Create the namespace with unshare --map-auto, or run kube outside of it"
-        return HostCheckResult(f"{message} (this user namespace has no other users than root)", remedy)
-    return None
 
 
 def _get_file_system_type(folder: Path) -> str:

@@ -88,7 +88,7 @@ const inNamespace = ({ items }) =>
 
 /** A term is a word, or a requirement of a label selector, such as team=payments, team= or team notin (a, b). */
 function parseSearch(text) {
-  const tidy = text.toLowerCase().replaceAll(/\s*(!=|==?)\s*/g, "$1");
+  const tidy = text.toLowerCase().replaceAll(/\s+(!=|==?)\s*/g, "$1");
   return (tidy.match(/[^\s,]+\s+(?:not)?in\s*\([^)]*\)|[^\s,]+/g) ?? []).map(toMatcher);
 }
 

@@ -28,7 +28,7 @@ SERVERS = {
     "nats": "NATS",
     "aio_pika": "RABBITMQ",
 }
-COMPILED = ["pendulum", "psutil", "sqlalchemy", "tornado"]
+COMPILED = ["google", "pendulum", "psutil", "sqlalchemy", "tornado"]
 REFUSED = {"tornado": "connect on a non-blocking socket"}
 
 
