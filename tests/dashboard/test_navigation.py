@@ -97,7 +97,13 @@ async def test_another_namespace_keeps_the_filter_and_the_order_and_search_takes
         await enter(browser, "#namespace", "")
         await browser.until(f"{NAMES} == 'web-c,web-b'")
         await click(browser, "#filters button", "failing")
-        for text, names in (("team=payments", "web-a,web-a"), ("team= shop/", "web-a,web-b"), ("team != payments, shop/", "db,web-b"), ("team in (a, payments-eu)", "web-b"), ("team notin (payments,payments-eu) web", "web-c")):
+        for text, names in (
+            ("team=payments", "web-a,web-a"),
+            ("team= shop/", "web-a,web-b"),
+            ("team != payments, shop/", "db,web-b"),
+            ("team in (a, payments-eu)", "web-b"),
+            ("team notin (payments,payments-eu) web", "web-c"),
+        ):
             await enter(browser, "#search", text)
             await browser.until(f"{NAMES} == arguments[0]", names)
         await enter(browser, "#search", "team=till")
@@ -121,7 +127,9 @@ async def test_a_reload_and_the_back_button_keep_the_scroll_position():
 async def test_an_address_of_something_that_does_not_exist_says_so():
     async with Cluster(**LOCAL) as cluster, serving(cluster) as page, browsing() as browser:
         await browser.open(page.link)
-        await browser.run("location.search = 'view=resources&table=apis/a.example/v1/cakes&open=Pod//default/typo/'")
+        await browser.run(
+            "location.search = 'view=resources&table=apis/a.example/v1/cakes&open=Pod//default/typo/'"
+        )
         await browser.until(TEXT, "#empty", "no kind at apis/a.example/v1/cakes")
         await browser.until(TEXT, ".facts", "not found")
 

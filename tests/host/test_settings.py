@@ -157,7 +157,6 @@ def test_one_zone_may_be_a_string_and_an_amount_a_number(caplog):
     assert not caplog.messages
 
 
-
 @pytest.mark.parametrize(
     ("settings", "message"),
     [

@@ -261,7 +261,9 @@ async def test_only_an_outcome_or_an_empty_rule_satisfies_a_strict_simulation(an
 async def test_a_test_for_a_file_has_an_outcome_only_in_a_volume_that_starts_empty(volume, warnings):
     script = "if [ -f /d/b ]; then exit 1; fi"
     main = PLAIN | {"command": ["sh", "-c", script], "volumeMounts": [{"name": "d", "mountPath": "/d"}]}
-    async with start(manifests="{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {b: c}}") as cluster:
+    async with start(
+        manifests="{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {b: c}}"
+    ) as cluster:
         pod = build_pod("a", main, volumes=[{"name": "d", **volume}])
         assert len(await create_and_list_warnings(cluster, pod)) == warnings
         await asyncio.sleep(60)

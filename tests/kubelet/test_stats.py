@@ -38,7 +38,9 @@ class Runtime:
 
 
 def node(runtime: Runtime) -> SimpleNamespace:
-    return SimpleNamespace(runtime=runtime, runtimes=(runtime,), clock=FakeClock(), node=Node(), declared=None)
+    return SimpleNamespace(
+        runtime=runtime, runtimes=(runtime,), clock=FakeClock(), node=Node(), declared=None
+    )
 
 
 async def test_current_usage_is_the_mean_since_the_last_sample():

@@ -80,7 +80,9 @@ def either(request: pytest.FixtureRequest, collector: Collector, grpc_collector:
 
 
 @pytest.mark.parametrize(("status", "is_retryable"), [(413, False), (429, True)])
-async def test_a_full_collector_is_asked_again_but_not_for_a_batch_that_is_too_large(either, status, is_retryable):
+async def test_a_full_collector_is_asked_again_but_not_for_a_batch_that_is_too_large(
+    either, status, is_retryable
+):
     either.status = status
     async with aclosing(create_span_receiver(either.url)) as receiver:
         with pytest.raises(ExportError) as raised:

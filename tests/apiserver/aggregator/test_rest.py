@@ -119,7 +119,11 @@ async def test_errors_of_the_server_are_passed_on(extension):
     ("body", "content_type", "code"),
     [
         (b"404 page not found", "text/plain", 503),
-        (b'{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 404}', "application/json", 404),
+        (
+            b'{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 404}',
+            "application/json",
+            404,
+        ),
     ],
 )
 async def test_only_a_status_means_that_something_is_gone(extension, body, content_type, code):

@@ -85,8 +85,7 @@ class Plane:
     def __init__(self, folder: Path, port: int) -> None:
         self.folder, self.port = folder, port
         self.serving, self.clients, tokens = (
-            CertificateAuthority.create(SeededRandom(seed), f"envtest-{seed}")
-            for seed in range(3)
+            CertificateAuthority.create(SeededRandom(seed), f"envtest-{seed}") for seed in range(3)
         )
         self.serving.issue_server_cert(time.time()).write(folder, "apiserver")
         tokens.pair.write(folder, "sa-signer")

@@ -391,9 +391,7 @@ async def test_a_client_certificate_names_the_user(secure, authority):
 
 async def test_an_unknown_ca_is_rejected_unless_verification_is_off(secure):
     with pytest.raises(ConnectionFailedError, match="certificate verify failed"):
-        await secure.client(ca=CertificateAuthority.create(SeededRandom(2)).certificate).get(
-            ConfigMap, "a"
-        )
+        await secure.client(ca=CertificateAuthority.create(SeededRandom(2)).certificate).get(ConfigMap, "a")
     assert (await secure.client(insecure=True).get(ConfigMap, "a")).data == {"user": ""}
 
 

@@ -24,7 +24,11 @@ def test_only_loopback_and_named_registries_are_reached_without_tls(host, scheme
 
 
 def test_a_bearer_challenge_is_preferred_in_any_order():
-    headers = ["Negotiate", 'Basic realm="a"', 'Bearer realm="https://auth.example.com/token",scope="repository:a:pull,push"']
+    headers = [
+        "Negotiate",
+        'Basic realm="a"',
+        'Bearer realm="https://auth.example.com/token",scope="repository:a:pull,push"',
+    ]
     expected = Challenge(
         "bearer", {"realm": "https://auth.example.com/token", "scope": "repository:a:pull,push"}
     )

@@ -73,7 +73,9 @@ ONCE = """
     ],
 )
 def test_if_branches_are_simulated(script, number, expected):
-    assert simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/", "/data/foo-8"))) == expected
+    assert (
+        simulate_command(sh(script), (("NUMBER", number),), frozenset(("/data/", "/data/foo-8"))) == expected
+    )
 
 
 @pytest.mark.parametrize(

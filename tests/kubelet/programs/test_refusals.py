@@ -38,7 +38,11 @@ def explain(kind, fields, *, ignore=(), is_virtual=False, allows_exec=None):
         ("app", {"command": ["kube", "program", "a:b"]}, ""),
         ("app", {"command": ["kube", "program", "other:b"]}, "command"),
         ("app", {"args": ["-v"]}, ""),
-        ("command", {"workingDir": "/out/a", "volumeMounts": [{"name": "a", "mountPath": "/out"}]}, "workingDir"),
+        (
+            "command",
+            {"workingDir": "/out/a", "volumeMounts": [{"name": "a", "mountPath": "/out"}]},
+            "workingDir",
+        ),
         ("image", {"workingDir": "/out", "volumeMounts": [{"name": "a", "mountPath": "/out"}]}, ""),
         ("command", {"workingDir": "/app", "volumeMounts": [{"name": "a", "mountPath": "/out"}]}, ""),
         ("coroutine", {"command": ["migrate"]}, "command"),
