@@ -1,7 +1,6 @@
 """Settings of the API server that need a feature gate."""
 
 import sys
-import time
 from pathlib import Path
 from typing import Any
 

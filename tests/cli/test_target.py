@@ -1,7 +1,6 @@
 """All commands find their cluster by one rule."""
 
 import os
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path

@@ -16,7 +16,7 @@ from kube.apimachinery import serializer
 from kube.base.arguments import list_union_members
 from kube.base.cache import clear_memoized_caches
 from kube.kubelet.node.eviction import SignalObservation, find_starved_resources
-from kube.simulation import NodeFailure, NodeGroup
+from kube.simulation import NodeGroup
 
 SIGNATURES = Path(__file__).parents[1] / "docs/public_signatures.txt"
 TARGET = types.WebhookTarget(url="https://127.0.0.1")

@@ -1,13 +1,11 @@
 """Spans wait for their receiver, and the cluster does not."""
 
 import asyncio
+from contextlib import aclosing
 from socket import socket
 from types import SimpleNamespace
 
-from contextlib import aclosing
-
 import pytest
-from kube.tracing.receivers import ExportError
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 

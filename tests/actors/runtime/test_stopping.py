@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from kube import Cluster
-from kube.actors import Actor, ActorSystem, MailboxSpec, Overflow, Strategy, Supervision
+from kube.actors import Actor, ActorSystem, MailboxSpec, Overflow, Strategy
 from kube.actors.controller import ControllerActor
 from kube.actors.runtime.ref import get_mailbox
 from kube.base.clock import LoopClock
@@ -115,7 +115,19 @@ async def test_cancelling_a_timer_leaves_the_messages_that_it_has_replaced(stage
     assert stage.seen == handled
 
 
-@staged
+async def test_an_actor_may_use_the_name_of_a_setting_that_it_does_not_need(system):
+    class Reader(Actor):
+        mailbox = "INBOX"
+        supervision = "none"
+
+        def receive(self, message):
+            return self.mailbox
+
+    assert await system.spawn(Reader, name="a", mailbox=MailboxSpec()).ask(None, timeout=60) == "INBOX"
+    with pytest.raises(TypeError, match="Reader: mailbox must be a MailboxSpec"):
+        system.spawn(Reader, name="b")
+
+
 @pytest.mark.parametrize("drain", [False, True])
 @staged
 async def test_an_idle_actor_stops_without_a_task(stage, drain):

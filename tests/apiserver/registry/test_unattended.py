@@ -4,11 +4,11 @@ import msgspec
 import pytest
 
 from kube import Cluster
-from tests.integration.test_simulated_exits import PLAIN, build_job, create_and_list_warnings
 from kube.apimachinery.serializer import decode
 from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.table import install_all_resources
 from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS
+from tests.integration.test_simulated_exits import PLAIN, build_job, create_and_list_warnings
 
 CASES = {
     "an autoscaler": (

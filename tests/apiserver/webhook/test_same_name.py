@@ -2,7 +2,6 @@
 
 import asyncio
 import ssl
-from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -10,9 +9,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.tls import TlsConfig, create_context
 from kube.apiserver.webhook.same_name import connect_with_retry
+from kube.apiserver.webhook.tls import TlsConfig, create_context
 from kube.base.wire import pem
 
 NAME = x509.Name.from_rfc4514_string("CN=hook")

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kube.bench.reporting import busy, page
+from kube.bench.reporting import busy
 from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Result, Row
 from kube.cli.bench import compare, turns
 from kube.cli.bench.significance import t_tail

@@ -9,11 +9,10 @@ import pytest
 from aiohttp import web
 
 from kube import ApiError, Client, Cluster, Informer, Kubeconfig, NotFoundError
-from kube.client.http.codec import decode_response
-from kube.api.resources.extension import POD_METRICS, RESOURCE_LIST
-from kube.client.interface import Request, RequestOptions
-
+from kube.api.resources.extension import POD_METRICS
 from kube.base.wire import pem
+from kube.client.http.codec import decode_response
+from kube.client.interface import Request
 
 CRD = """
 apiVersion: apiextensions.k8s.io/v1
