@@ -41,7 +41,7 @@ def proc(tmp_path, monkeypatch):
 def test_idle_time_and_the_benchmarks_own_processes_are_not_other_load(
     excluded, orphans, share, proc, monkeypatch
 ):
-    """In each period, two CPUs have 14 s. They idle for 9.2 s, this process takes 1 s, and process 2 takes 1.1 s."""
+    """In each period, two CPUs have 14 s. They idle for 9.2 s, this process takes 1 s, process 2 takes 1.1 s, and 3 exits."""
 
     def advance_to(period):
         def scale(*ticks):
@@ -49,15 +49,13 @@ def test_idle_time_and_the_benchmarks_own_processes_are_not_other_load(
 
         cpus = ("cpu", "cpu0", "cpu1", "cpu2")
         proc("stat", "\n\n".join(f"{name} {scale(110, 20, 50, 430, 30, 10, 15, 35, 70, 5)}" for name in cpus))
-        for pid in (2, os.getpid()):
-            proc(f"{pid}/stat", f"{pid} (a) b) S {scale(*[90] * 10, 50, 30, 20, 10, 90)}")
+        used = {2: period * 1.1, os.getpid(): period * 1.1} | ({3: 2.0} if period == 1 else {})
+        monkeypatch.setattr(busy, "read_cpu_seconds", lambda pid, **_: used.get(pid, 0.0))
         monkeypatch.setattr(os, "times", lambda: [period * each for each in (0.4, 0.3, 0.2, 0.1, 7)])
 
     advance_to(1)
-    exiting = proc("3/stat", "3 (a) S" + " 50" * 15)
     meter = busy.Meter()
     meter.exclude([*excluded, os.getpid()])
-    exiting.unlink()
     advance_to(2)
     assert meter.share(orphans) == share
 
