@@ -344,10 +344,12 @@ async def test_wrong_types_of_arguments_are_named(client):
             await call()
 
 
-async def test_numbers_and_strings_stay_interchangeable_where_they_were(client):
-    page = await client.list("namespaces", limit="1", label_selector=None)
-    assert len(page) == 1
-    assert await client.list("namespaces", resource_version=int(page.resource_version))
+async def test_an_argument_of_the_wrong_type_is_refused_instead_of_converted(client):
+    assert len(await client.list("namespaces", limit=1, label_selector=None)) == 1
+    with pytest.raises(TypeError, match="limit"):
+        await client.list("namespaces", limit="1")
+    with pytest.raises(TypeError, match="dry_run"):
+        await client.delete("namespace/default", dry_run="false")
 
 
 async def test_a_client_is_made_of_a_kubeconfig_without_a_file(cluster):

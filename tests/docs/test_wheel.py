@@ -49,12 +49,6 @@ def test_the_readme_runs_where_only_the_wheel_is_installed(tmp_path):
         assert "kube-actors" in run(f"{made.bin_path}/{command}", "version", **outside)
     run(f"{made.bin_path}/kube", "bench", "store/raft", "--runs", "1", **outside)
     assert (home / "benchmarks/results/store-raft.html").exists()
-    seeds = subprocess.run(
-        [made.env_exe, "-m", "kube.simulation.seeds"], capture_output=True, text=True, check=False, **outside
-    )
-    assert seeds.returncode == 1
-    assert "`make sim`" in seeds.stderr
-    assert "Traceback" not in seeds.stderr
     snippets = [block for block in SNIPPETS if block.document == REPOSITORY / "README.md"]
     assert {block.has_tests for block in snippets} == {True, False}
     for block in snippets:

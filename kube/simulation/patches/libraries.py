@@ -15,6 +15,7 @@ SAFE: Final = frozenset(
         *("aiofiles", "aiolimiter", "anyio", "cachetools", "msgspec", "pydantic", "pydantic_settings"),
         *("psycopg", "psycopg_pool"),
         *("kube", "pytest", "_pytest", "tenacity", "typing_extensions", "yarl", "__main__"),
+        "time_machine",  # before version 3, it imports itself in each call of a clock, and a second copy crashes
         # The libraries above use these, and would not recognize the classes of a second copy.
         *(
             "aiormq",
