@@ -100,10 +100,10 @@ class ProcessPod:
         )
 
 
-def create_process_cluster(**settings):
+def create_process_cluster(runtime="simulated", **settings):
     return Cluster(
         programs={"web": "host-image"},
-        runtime="simulated",
+        runtime=runtime,
         controllers=CONTROLLERS,
         scheduler=False,
         shutdown_grace_period=GRACE,
