@@ -205,7 +205,7 @@ async def test_a_pod_with_a_volume_below_tmp_writes_to_the_hosts_tmp(real_node):
     assert not path.exists()
 
 
-async def test_a_rename_beside_a_top_level_volume_works_or_its_failure_names_the_remedy(real_node):
+async def test_a_link_beside_a_top_level_volume_works_only_if_the_mount_point_can_be_created(real_node):
     with TemporaryDirectory(dir="/tmp") as first, TemporaryDirectory(dir="/var/tmp") as second:
         Path(first, "a").touch()
         path = f"/kube-test-{uuid4()}"
@@ -216,7 +216,8 @@ async def test_a_rename_beside_a_top_level_volume_works_or_its_failure_names_the
             if os.access("/", os.W_OK) and Path(first).stat().st_dev == Path(second).stat().st_dev:
                 await cluster.client.wait_for("pod/web", "Succeeded", timeout=SECONDS)
             elif not os.access("/", os.W_OK):
-                await wait_for_message(cluster.client, "web", f"create {path} on this machine")
+                await cluster.client.wait_for("pod/web", "Failed", timeout=SECONDS)
+                assert "cross-device" in await cluster.client.logs("web")
     assert not Path(path).exists()
 
 
