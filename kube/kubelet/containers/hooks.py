@@ -16,7 +16,7 @@ class HandlerRunner:
     def __init__(
         self, runtime: RuntimeService, dial: Dial | None, sleep: Callable[[float], Awaitable[None]]
     ) -> None:
-        """``dial`` is None for simulated containers, whose HTTP hooks pass if their port exists."""
+        """``dial`` opens a connection to a pod. Without it, an HTTP hook sends nothing, and only checks its port."""
         self._runtime = runtime
         self._dial = dial
         self._sleep = sleep
