@@ -84,4 +84,6 @@ class ApiServer(Actor[None]):
     async def on_stop(self) -> None:
         if self._instance is not None:
             self._loopback.detach_instance(self._instance)
+            if self._options.renewals is not None:
+                self._options.renewals.end_pauses()
             await self._instance.stop()

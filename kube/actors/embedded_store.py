@@ -1,6 +1,7 @@
 """The store as a library: its members, data directory and etcd server, without the rest of a cluster."""
 
 import os
+import random
 import re
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -21,7 +22,9 @@ from kube.etcd.client.config import Etcd3Config, parse_url
 from kube.etcd.protobuf.extra import require_grpc_dependencies
 from kube.store.client import StoreClient
 from kube.store.config import StoreConfig
+from kube.store.front import DeferredWrites, StoreFrontend
 from kube.store.local import LocalStore
+from kube.store.replicas import InProcessFrontend
 from kube.store.wal.syncer import ThreadedIoExecutor
 
 if TYPE_CHECKING:
@@ -42,12 +45,20 @@ class EmbeddedStore(LocalStore):
     """A ``kube.store.StoreClient`` whose store runs in this process. Its members are numbered from 1."""
 
     def __init__(
-        self, system: ActorSystem, config: StoreConfig, rng: SeededRandom, directory: "StoreDirectory | None"
+        self,
+        system: ActorSystem,
+        rng: random.Random,
+        front: StoreFrontend,
+        deferred: DeferredWrites | None = None,
     ) -> None:
-        super().__init__(config, system.clock, rng, directory=directory)
+        super().__init__(front.config, system.clock, rng, front=front, deferred=deferred)
         self._system = system
         self.etcd_address: tuple[str, int] | None = None
         """The host and port of etcd's gRPC API, or None without ``etcd_listen``."""
+
+    def open_handle(self, deferred: DeferredWrites) -> "EmbeddedStore":
+        """Returns another client of the same members, which lets ``deferred`` catch up before each request."""
+        return EmbeddedStore(self._system, self._rng, self.front, deferred)
 
     async def stop_member(self, member: int) -> None:
         """Stops a member, which keeps its data. The store works while a majority runs. Raises ValueError if
@@ -56,8 +67,8 @@ class EmbeddedStore(LocalStore):
         ref = self._system.lookup(f"/{self._get_actor_name(member)}")
         if ref is None:
             raise ValueError(f"member {member} is not running")
-        if self.before_outage is not None:
-            await self.before_outage()
+        if self._deferred is not None:
+            await self._deferred.catch_up()
         await self._system.stop_actor(ref)
 
     async def start_member(self, member: int) -> None:
@@ -178,14 +189,22 @@ async def connect_to_etcd(given: str | Etcd3Config, clock: Clock, parts: AsyncEx
 
 
 async def create_store(
-    system: ActorSystem, config: StoreConfig, data_dir: Path | None, rng: SeededRandom, parts: AsyncExitStack
+    system: ActorSystem,
+    config: StoreConfig,
+    data_dir: Path | None,
+    rng: SeededRandom,
+    parts: AsyncExitStack,
+    *,
+    deferred: DeferredWrites | None = None,
 ) -> EmbeddedStore:
     """Returns a store whose members have not been started. Stop them before closing ``parts``."""
     directory = None
     if data_dir is not None:
         directory = await _open_directory(data_dir, config.replicas, rng.fork("data-dir"))
         parts.callback(directory.close)
-    store = EmbeddedStore(system, config, rng.fork("store"), directory)
+    rng = rng.fork("store")
+    front = InProcessFrontend(config, system.clock, rng, directory=directory, deferred=deferred)
+    store = EmbeddedStore(system, rng, front)
     parts.push_async_callback(store.aclose)
     return store
 

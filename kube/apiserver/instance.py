@@ -223,6 +223,7 @@ class ApiServerInstance:
             chance=chance,
             features=options.features,
             tuning=options.tuning,
+            renewals=options.renewals,
         )
         self.local: Backend = self.backend
         """The backend that in-process components call."""

@@ -142,7 +142,6 @@ class ApiRequestInterceptor:
         """The ``testbench.faults.Traffic`` of a cluster that runs programs."""
         self.faults: FaultInjector | None = None
         """The fault injector, or None while no faults are configured."""
-        self.on_fault_added: Callable[[], None] | None = None
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self._log_with_components: RequestLog | None = None

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from kube.apiserver.audit.options import AuditOptions
     from kube.apiserver.backend.verbs import VerbDispatcher
     from kube.apiserver.external_metrics import MetricFunction
+    from kube.client.skipped_renewals import SkippedRenewals
 
 
 class ServerOptions(Struct, frozen=True, kw_only=True):
@@ -66,6 +67,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     disabled_plugins: frozenset[str] = frozenset()
     simulated_exits: "SimulatedExits | None" = None
     """If set, a pod that would never end on a simulated node gets a warning."""
+    renewals: "SkippedRenewals | None" = None
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_OBJECTS_WITH_TTL

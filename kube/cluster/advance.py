@@ -18,6 +18,7 @@ from kube.base.concurrency.offload import has_pending_thread_calls
 from kube.base.durations import Span, parse_positive_duration
 from kube.base.unpatched import asyncio
 from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cluster.lifecycle import ClusterLifecycle
 
 IDLE_ITERATIONS: Final = 12
 """Between two clock jumps, wait until this many event loop iterations pass without an API request."""
@@ -51,31 +52,40 @@ def require_clock_jump_support(
 
 
 async def advance_clock(
-    clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
+    get_lifecycle: Callable[[], ClusterLifecycle], clock: Clock, loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``."""
+    """Implements ``Cluster.advance``. ``get_lifecycle`` raises RuntimeError once the cluster has stopped."""
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # the cluster's state is wrong, not an argument's type
-    guard()  # raises RuntimeError if the cluster is not running
-    if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
-        await clock.sleep(seconds)
-    else:
-        async with clock.suspend_timers():
-            with _ClusterIdleDetector(clock, loopback) as activity:
-                # Before advancing the clock, let the cluster process recent writes. They may set timers that
-                # must fire during the advance.
-                await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # ``guard()`` returns the timers' clock, which does not count event loop stalls.
-                end = guard().monotonic() + seconds
-                while (left := end - guard().monotonic()) > 0:
-                    step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS
-                    guard().record_jump(step)
-                    clock.ahead += step
-                    # Work that outlasts this short wait just appears slower, as on a slow machine.
-                    await activity.wait_until_idle(IDLE_ITERATIONS)
-                await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
+    async with get_lifecycle().renewals.skip_during_advance():
+        if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
+            await clock.sleep(seconds)
+        else:
+            await _jump(clock, lambda: get_lifecycle().clock, loopback, seconds)
     return datetime.fromtimestamp(clock.now(), UTC)
+
+
+async def _jump(
+    clock: AdvanceableClock,
+    guard: Callable[[], StallTolerantClock],
+    loopback: LoopbackBackend,
+    seconds: float,
+) -> None:
+    """``guard()`` returns the timers' clock, which does not count event loop stalls."""
+    async with clock.suspend_timers():
+        with _ClusterIdleDetector(clock, loopback) as activity:
+            # Before advancing the clock, let the cluster process recent writes. They may set timers that
+            # must fire during the advance.
+            await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
+            end = guard().monotonic() + seconds
+            while (left := end - guard().monotonic()) > 0:
+                step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS
+                guard().record_jump(step)
+                clock.ahead += step
+                # Work that outlasts this short wait just appears slower, as on a slow machine.
+                await activity.wait_until_idle(IDLE_ITERATIONS)
+            await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
 
 
 class _ClusterIdleDetector:

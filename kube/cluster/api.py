@@ -49,6 +49,7 @@ from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
+from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cluster.component_checks import build_component_checks
 from kube.cluster.config import RUNTIMES, ClusterConfig
@@ -111,12 +112,14 @@ class ClusterApiServer:
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
         routes: Routes | None,
+        renewals: SkippedRenewals,
     ) -> None:
         """Starts the API server. ``clock`` must be the real clock, because it dates the certificates.
         ``documents`` maps URL paths to static JSON documents to serve.
         """
         self.features = await self._resolve_feature_gates(store)
-        config, options = self._config, self._build_server_options(system, store, documents, create_reporter)
+        config = self._config
+        options = self._build_server_options(system, store, documents, create_reporter, renewals)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
             if config.may_have_existing_data:
@@ -238,6 +241,7 @@ class ClusterApiServer:
         store: Store,
         documents: Mapping[str, bytes],
         create_reporter: _CreateReporter,
+        renewals: SkippedRenewals,
     ) -> ServerOptions:
         # Any avoids type errors: the config's fields are annotated to allow file paths, but by now they hold
         # the parsed values.
@@ -272,6 +276,7 @@ class ClusterApiServer:
             documents=documents,
             encryption=config.encryption,
             external_metrics=self.metric_functions,
+            renewals=renewals,
         )
 
     def _list_endless_images(self, pod: Pod) -> list[str]:
@@ -289,8 +294,12 @@ class ClusterApiServer:
     async def aclose(self) -> None:
         self._server = self._make_client = None
         client, self._client = self._client, None
-        if client is not None:
-            await client.aclose()
+        try:
+            if client is not None:
+                await client.aclose()
+        finally:
+            if self.loopback.instance is not None:
+                await self.loopback.instance.stop_http()
 
     @property
     def client(self) -> "Client":

@@ -30,8 +30,8 @@ from kube.kubelet.config import AlwaysHealthyNodeConfig
 
 if TYPE_CHECKING:
     from kube.autoscaler.provider import CloudProvider
+    from kube.client.skipped_renewals import SkippedRenewals
     from kube.controllers.kwok.controller import SimulatedMachines
-    from kube.controllers.nodelifecycle.roster import SkippedRenewals
     from kube.scheduler.config.load import SchedulerConfiguration
 
 SCHEDULER_NAME: Final = "scheduler"
@@ -52,7 +52,7 @@ class ClusterComponents:
         cloud: "CloudProvider | None",
         candidacy: LeaderElectionSettings | None,
         scheduler: "SchedulerConfiguration | None",
-        skipped_renewals: "SkippedRenewals | None" = None,
+        skipped_renewals: "SkippedRenewals",
     ) -> None:
         self._skipped_renewals = skipped_renewals
         self.detector = MutationDetector() if config.detect_mutations else None

@@ -4,20 +4,22 @@ A node pauses its heartbeats until its next status report. Anything that could o
 fail ends the pauses first. The last skipped renewal is then stored with its own time, and the heartbeats
 continue on their original schedule. The node lifecycle controller asks for the times of skipped renewals, so
 it notices a failure at the same moment as it would otherwise.
+
+Readers are requests for Leases, the host's handle of the store, snapshots and health checks. A renewal could fail
+after a new fault rule or admission policy, a step of the clock, or an outage of the store or the API server.
 """
 
 import math
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
-from contextvars import Context, ContextVar
+from contextvars import Context
 from typing import Final
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.coordination_v1 import Lease
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, NODE_PREFIX
-from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.storage.errors import StorageError
@@ -26,42 +28,26 @@ from kube.base.clock import LoopClock, StallTolerantClock, get_past_time
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
 from kube.client.interface import Request
-from kube.cluster.config import ClusterConfig
+from kube.client.skipped_renewals import RenewalPause
 from kube.kubelet.config import COMPONENT as KUBELET
-from kube.kubelet.node.renewal_pause import RenewalPause
-from kube.kubelet.node.status import LEASE_NAMESPACE, renew_lease
+from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.store.errors import StoreError
+from kube.store.front import MemberWithStorage, StoreFrontend
 from kube.store.kv import prefix_end
-from kube.store.local import LocalStore
 
 OBSERVED_SECONDS: Final = 60.0
 """No renewal is skipped for this long after a read, so that a watch that follows a list misses none."""
 _LEASES: Final = ("coordination.k8s.io", "v1", "leases")
 _FIRST_KEY: Final = f"/registry/leases/{LEASE_NAMESPACE}/".encode()
 _END_KEY: Final = prefix_end(_FIRST_KEY)
-_IS_WRITER: Final = ContextVar("is_writing_skipped_renewals", default=False)
-"""The late writes read the store, and must not wait for themselves there."""
-
-
-def allows_skipped_renewals(config: ClusterConfig) -> bool:
-    """Returns False if the settings let something see or refuse every write."""
-    return not (
-        config.has_lasting_store
-        or config.is_store_shared
-        or config.audit is not None
-        or config.tracing is not None
-        or config.encryption
-        or config.authorization != AuthorizationOptions()
-    )
 
 
 class LeaseRenewalSkipper:
-    """Implements the kubelet's ``RenewalSkipper`` and the node lifecycle controller's ``SkippedRenewals``."""
+    """Implements ``SkippedRenewals`` and the store's ``DeferredWrites``. It skips nothing until ``start``."""
 
-    def __init__(self, clock: StallTolerantClock, loopback: LoopbackBackend, store: LocalStore) -> None:
+    def __init__(self, clock: StallTolerantClock, loopback: LoopbackBackend) -> None:
         self._clock = clock
         self._loopback = loopback
-        self._store = store
         self._pauses: dict[str, RenewalPause] = {}
         self._unwritten: list[tuple[RenewalPause, float]] = []
         """The pauses that have ended, each with the wall time of its last skipped renewal."""
@@ -70,26 +56,28 @@ class LeaseRenewalSkipper:
         self._tasks = TaskOwner("skipped renewals")
         self._writer: asyncio.Task[None] | None = None
         self._backend: VerbDispatcher | None = None
+        """The API server during which the current pauses began."""
         self._admission: Sequence[ResourceEmptinessTracker] = ()
+        self._replicas: Iterable[MemberWithStorage] = ()
         self._advances = 0
-        self._observed_until = -math.inf
+        self._observed_until = math.inf
         self._may_be_watched = False
-        self._is_virtual = False
-        if isinstance(clock.clock, LoopClock):
-            # A LoopClock also works on an ordinary event loop, where it shows real time.
-            self._is_virtual = hasattr(asyncio.get_running_loop(), "max_turns")
-            clock.clock.before_step.append(self.end_pauses)
-        loopback.on_instance_changed = self._follow_api_server
-        loopback.interceptor.on_fault_added = store.front.on_outage = self.end_pauses
-        store.before_outage = self.catch_up
-        self._follow_api_server()
+        # A LoopClock also works on an ordinary event loop, where it shows real time.
+        self._is_virtual = isinstance(clock.clock, LoopClock) and hasattr(
+            asyncio.get_running_loop(), "max_turns"
+        )
+
+    def start(self, store: StoreFrontend) -> None:
+        self._replicas = store.all_replicas()
+        self._observed_until = -math.inf
+        if isinstance(self._clock.clock, LoopClock):
+            self._clock.clock.before_step.append(self.end_pauses)
 
     async def aclose(self) -> None:
         self._observed_until = math.inf
         self._pauses.clear()
         if isinstance(self._clock.clock, LoopClock):
             self._clock.clock.before_step.remove(self.end_pauses)
-        self._loopback.on_instance_changed = self._loopback.interceptor.on_fault_added = None
         await self._tasks.aclose()
 
     # Pauses
@@ -97,20 +85,22 @@ class LeaseRenewalSkipper:
     def may_skip(self) -> bool:
         if not (self._is_virtual or self._advances) or self._clock.monotonic() < self._observed_until:
             return False
+        if (instance := self._loopback.instance) is None:
+            return False
+        if instance.backend is not self._backend:
+            self._follow_api_server(instance.backend)
         if self._may_be_watched and self._is_watched():
             self._observed_until = self._clock.monotonic() + OBSERVED_SECONDS
             return False
         self._may_be_watched = False
-        replicas = self._store.front.all_replicas()
         return (
-            self._loopback.instance is not None
-            and self._loopback.interceptor.faults is None
+            self._loopback.interceptor.faults is None
             and all(each.is_empty for each in self._admission)
-            and all(each.member is not None and not each.member.machine.alarms for each in replicas)
+            and all(each.member is not None and not each.member.machine.alarms for each in self._replicas)
         )
 
     def begin_pause(self, pause: RenewalPause) -> None:
-        self._pauses[pause.config.node_name] = pause
+        self._pauses[pause.lease.metadata.name] = pause
 
     def end_pause(self, node: str) -> bool:
         pause = self._pauses.pop(node, None)
@@ -124,7 +114,7 @@ class LeaseRenewalSkipper:
             return False
         moment = pause.times[skipped - 1]
         wall_time = get_past_time(self._clock.clock, now - moment)
-        self._written[node] = renew_lease(pause.lease, pause.config, wall_time).spec.renew_time, moment
+        self._written[node] = pause.renew(pause.lease, wall_time).spec.renew_time, moment
         self._unwritten.append((pause, wall_time))
         if self._writer is None:
             # The caller may be a container on virtual time, whose tasks stand still once it is killed.
@@ -136,11 +126,10 @@ class LeaseRenewalSkipper:
             self.end_pause(node)
 
     async def wait_for_writes(self) -> None:
-        if self._writer is not None and not _IS_WRITER.get():
+        if self._writer is not None:
             await wait_for_task(self._writer)
 
     async def _write_renewals(self) -> None:
-        _IS_WRITER.set(True)
         try:
             while self._unwritten:
                 (first, *others), self._unwritten = self._unwritten, []
@@ -153,7 +142,7 @@ class LeaseRenewalSkipper:
 
     async def _write_renewal(self, pause: RenewalPause, wall_time: float) -> None:
         assert self._backend is not None
-        renewed = renew_lease(pause.lease, pause.config, wall_time)
+        renewed = pause.renew(pause.lease, wall_time)
         # The node's next heartbeat meets the same error, and reports it.
         with suppress(ApiError, StorageError, StoreError):
             pause.lease = await self._backend.store_past_update(
@@ -179,7 +168,6 @@ class LeaseRenewalSkipper:
     # Observers
 
     async def catch_up(self) -> None:
-        """Brings all Leases up to date for a reader."""
         self._observed_until = max(self._observed_until, self._clock.monotonic() + OBSERVED_SECONDS)
         self.end_pauses()
         await self.wait_for_writes()
@@ -195,11 +183,7 @@ class LeaseRenewalSkipper:
                 self.end_pauses()
         await self.wait_for_writes()
 
-    def observe_store_access(self) -> None:
-        """Call this when the host program gets the store, through which it can bypass the API server."""
-        self._store.before_access = self._before_store_access
-
-    async def _before_store_access(self, key: bytes, range_end: bytes, is_watch: bool) -> None:
+    async def before_access(self, key: bytes, range_end: bytes, *, is_watch: bool = False) -> None:
         end = range_end or key + b"\0"
         if key >= _END_KEY or (end != b"\0" and end <= _FIRST_KEY):
             return
@@ -207,20 +191,17 @@ class LeaseRenewalSkipper:
             self._observed_until = math.inf
         if range_end or is_watch:
             await self.catch_up()
-        else:  # each heartbeat makes such a read too
+        else:
             self.end_pause(key.removeprefix(_FIRST_KEY).decode(errors="replace"))
             await self.wait_for_writes()
 
-    def _follow_api_server(self) -> None:
-        self.end_pauses()
-        if (instance := self._loopback.instance) is not None:
-            self._backend = instance.backend
-            self._backend.before_lease_request = self._before_lease_request
-            self._admission = self._backend.admission.list_configuration_trackers(_LEASES[0], _LEASES[2])
-            for each in self._admission:
-                each.readers.append(self.end_pauses)
+    def _follow_api_server(self, backend: VerbDispatcher) -> None:
+        self._backend = backend
+        self._admission = backend.admission.list_configuration_trackers(_LEASES[0], _LEASES[2])
+        for each in self._admission:
+            each.readers.append(self.end_pauses)
 
-    async def _before_lease_request(self, request: Request, user: UserInfo, is_in_process: bool) -> None:
+    async def before_request(self, request: Request, user: UserInfo, *, is_in_process: bool) -> None:
         if request.namespace not in ("", LEASE_NAMESPACE):
             return
         name = request.name or getattr(getattr(request.body, "metadata", None), "name", "")

@@ -30,6 +30,7 @@ from kube.base.logging import USER, get_logger
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
+from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
@@ -76,6 +77,7 @@ class ClusterNodes:
         api: ClusterApiServer,
         transport: TransportFactory,
         store: Store,
+        renewals: SkippedRenewals,
     ) -> None:
         """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
         self.configs = configs
@@ -116,6 +118,7 @@ class ClusterNodes:
             require_programs=config.require_programs,
             has_automatic_runtime=config.has_automatic_runtime,
             program_records=self._records if obeys_records else None,
+            renewals=renewals,
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}

@@ -12,8 +12,10 @@ from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.on_demand import LazyModule
 from kube.cluster.config import ClusterConfig
+from kube.cluster.plan import StoreKind
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
+from kube.store.front import DeferredWrites
 from kube.store.kv import Store
 from kube.store.metrics import add_raft_metrics
 
@@ -36,12 +38,14 @@ class ClusterStore:
     ``aclose``.
     """
 
-    def __init__(self, config: ClusterConfig) -> None:
+    def __init__(self, config: ClusterConfig, kind: StoreKind, deferred: DeferredWrites) -> None:
         self.etcd_address: tuple[str, int] | None = None
         """The address of the store's gRPC server, if there is one."""
         self.directory: directories.DirectoryIdentity | None = None
         """Set if the cluster has both an external store and a data directory."""
         self._config = config
+        self._kind = kind
+        self._deferred = deferred
         self._parts = AsyncExitStack()
         self._front = AsyncExitStack()
 
@@ -51,14 +55,14 @@ class ClusterStore:
         Raises StoreError if etcd cannot be reached. May also raise DataDirectoryError, ListenError,
         EtcdURLError, MissingGrpcDependencyError or SnapshotError.
         """
-        given = self._config.store
         path = cast("Path | None", self._config.data_dir)
-        if given is None:
+        if self._kind == "built-in":
             if path is not None:
                 directories.require_own_store(path)
             return await self._start_local_store(system, rng)
-        if isinstance(given, (str, Etcd3Config)):
-            given = await connect_to_etcd(given, system.clock, self._parts)
+        given = cast("Store", self._config.store)
+        if self._kind == "etcd":
+            given = await connect_to_etcd(cast("str | Etcd3Config", given), system.clock, self._parts)
         # A cluster whose client of etcd has failed for good can serve nothing, so it stops with that error.
         if (callbacks := getattr(given, "failure_callbacks", None)) is not None:
             callbacks.append(system.on_root_failed)
@@ -77,7 +81,12 @@ class ClusterStore:
     async def _start_local_store(self, system: ActorSystem, rng: SeededRandom) -> Store:
         config = StoreConfig(replicas=self._config.replicas)
         store = await create_store(
-            system, config, cast("Path | None", self._config.data_dir), rng, self._parts
+            system,
+            config,
+            cast("Path | None", self._config.data_dir),
+            rng,
+            self._parts,
+            deferred=self._deferred,
         )
         if (original := self._config.snapshot_contents) is not None:
             from kube.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # lazy import: rarely needed

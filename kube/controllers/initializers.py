@@ -15,8 +15,8 @@ from kube.controllers.framework.interface import Environment, ManagedController
 from kube.controllers.names import SERVICE_ACCOUNTS, TRUST_BUNDLE_PUBLISHER
 
 if TYPE_CHECKING:
+    from kube.client.skipped_renewals import SkippedRenewals
     from kube.controllers.kwok.controller import SimulatedMachines
-    from kube.controllers.nodelifecycle.roster import SkippedRenewals
 
 NewController = Callable[[Environment], ManagedController]
 

@@ -71,7 +71,7 @@ def _summarize(service: Service, addresses: list[tuple[int, str]], candidates: l
 def _iter_addresses(cluster: RunningCluster, service: Service) -> Iterator[tuple[int, str]]:
     """Yields only those that are open already. Looking at a page must not expose a Service to other users."""
     node = next(iter(cluster.nodes.values()), None)  # all nodes share one network
-    programs = None if node is None else cluster.node_parts(node.config).programs
+    programs = None if node is None else node.nodes.programs
     network = None if programs is None else programs.network
     for port in service.spec.ports:
         host_port = cluster.published.get(f"{port.node_port}/{port.protocol.lower()}")

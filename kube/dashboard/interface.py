@@ -4,14 +4,13 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from kube.actors.node.machine import KubeletNode, SimulatedNodes
+    from kube.actors.node.machine import KubeletNode
     from kube.actors.runtime.system import ActorSystem
     from kube.apiserver.loopback import LoopbackBackend
     from kube.client.kubeconfig.kubeconfig import Kubeconfig
     from kube.client.typed import TypedClient
     from kube.health.evidence import Evidence
     from kube.health.ledger import Health
-    from kube.kubelet.config import KubeletConfig
     from kube.scheduler.config.load import SchedulerConfiguration
 
 
@@ -30,7 +29,6 @@ class RunningCluster(Protocol):
     @property
     def scheduler_configuration(self) -> "SchedulerConfiguration | None": ...
 
-    def node_parts(self, config: "KubeletConfig") -> "SimulatedNodes": ...
     def kubeconfig(self, name: str = ...) -> "Kubeconfig": ...
     async def health(self) -> "Health": ...
 

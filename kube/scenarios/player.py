@@ -19,7 +19,6 @@ from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.client.kinds import resource_for_kind
 from kube.cluster.cluster import Cluster
-from kube.cluster.config import default_node_config
 from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 from kube.scenarios.inputs.arrivals import generate_arrivals
@@ -31,7 +30,7 @@ from kube.scenarios.measuring.measurements import ScenarioMeasurements
 from kube.scenarios.names import object_reference
 from kube.scenarios.provisioner import provision_volume, waits_for_driver
 from kube.scenarios.steps import FIELD_MANAGER, AdminActionRunner
-from kube.scenarios.virtual_cluster import ScenarioCluster
+from kube.scenarios.virtual_cluster import ScenarioWorld
 from kube.why.evidence import Finding
 
 _VALIDATION_ERROR_CODES: Final = (400, 422)
@@ -62,7 +61,7 @@ class ScenarioExecutor:
 
     def __init__(
         self,
-        cluster: ScenarioCluster,
+        world: ScenarioWorld,
         loaded: LoadedScenario,
         rng: SeededRandom,
         measured: ScenarioMeasurements,
@@ -70,7 +69,8 @@ class ScenarioExecutor:
     ) -> None:
         self._records = measured.collector.workloads
         self._tracker = measured.tracker
-        self._cluster = cluster
+        self._volumes = world.volumes
+        self._cluster = cluster = world.cluster
         self._client = cluster.reader
         self._loaded = loaded
         self._rng = rng
@@ -147,11 +147,11 @@ class ScenarioExecutor:
         if scenario.steps:
             self._tasks.start(self._run_steps(steps), name="steps")
         if self._loaded.loads:
-            self._cluster.node_parts(default_node_config(0)).declared.of = self._get_container_usage
+            self._cluster.node_machines.shared.declared.of = self._get_container_usage
 
     def on_node_change(self, now: float, old: Node | None, new: Node | None) -> None:
         """Applies the scenario's current and future node failures to a node that has been added."""
-        self._cluster.volumes.on_node_change(old, new)
+        self._volumes.on_node_change(old, new)
         if old is None and new is not None and self._start_time is not None:
             node = self._cluster.nodes.get(new.metadata.name)
             plans = [
@@ -163,7 +163,7 @@ class ScenarioExecutor:
                 self._failures.schedule_for_node(node, plans, self._rng)
 
     def on_pod_change(self, _: float, old: Pod | None, new: Pod | None) -> None:
-        self._cluster.volumes.on_pod_change(old, new)
+        self._volumes.on_pod_change(old, new)
 
     def on_claim_change(
         self, _: float, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None

@@ -65,8 +65,7 @@ from kube.scenarios.steps import AdminActionRunner
 from kube.scenarios.trial import Trial
 from kube.scenarios.virtual_cluster import (
     DISABLED_CONTROLLERS,
-    ScenarioCluster,
-    VirtualCluster,
+    ScenarioWorld,
     virtual_kubelet_configs,
 )
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
@@ -100,7 +99,7 @@ class Progress(Struct, frozen=True, kw_only=True):
 
 Report = Callable[[Progress], object]
 Connect = Callable[[Cluster], Awaitable[None]]
-Inspect = Callable[[ScenarioCluster, Trial], Awaitable[None]]
+Inspect = Callable[[ScenarioWorld, Trial], Awaitable[None]]
 
 
 def simulate(
@@ -217,13 +216,11 @@ class ScenarioRun:
             partial(reads_masked_values, self.loaded.origin), "Left out, because they may read masked values"
         )
         try:
-            async with (
-                self._create_cluster(is_virtual=is_virtual) as cluster,
-                TaskOwner("measurements") as tasks,
-            ):
+            world = self._create_world(is_virtual=is_virtual)
+            async with world.cluster as cluster, TaskOwner("measurements") as tasks:
                 if self._connect is not None:
                     await self._connect(cluster)
-                return await self._execute_scenario(cluster, tasks, "virtual" if is_virtual else "real")
+                return await self._execute_scenario(world, tasks, "virtual" if is_virtual else "real")
         except SnapshotError as error:
             raise self.loaded.build_field_error(("from",), str(error)) from None
 
@@ -232,7 +229,7 @@ class ScenarioRun:
             self._skipped_hooks += iter_admission_hooks(obj)
         self.loaded = self.loaded.without_objects(is_unusable, why)
 
-    def _create_cluster(self, *, is_virtual: bool) -> ScenarioCluster:
+    def _create_world(self, *, is_virtual: bool) -> ScenarioWorld:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
@@ -240,8 +237,9 @@ class ScenarioRun:
             # off.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
-        return (VirtualCluster if is_virtual else ScenarioCluster)(
+        return ScenarioWorld(
             loaded,
+            is_virtual=is_virtual,
             snapshot=snapshot,
             nodes=tuple(virtual_kubelet_configs(loaded)) if is_virtual else loaded.initial_kubelet_configs(),
             node_groups=scenario.nodes,
@@ -257,24 +255,24 @@ class ScenarioRun:
             scheduler_config=loaded.scheduler,
         )
 
-    async def _execute_scenario(self, cluster: ScenarioCluster, tasks: TaskOwner, clock: str) -> Trial:
+    async def _execute_scenario(self, world: ScenarioWorld, tasks: TaskOwner, clock: str) -> Trial:
         loaded, scenario, measured = self.loaded, self.loaded.scenario, self._measured
         player = ScenarioExecutor(
-            cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
+            world, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
         )
         await player.create_prerequisites()
-        observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
+        observer = ClusterObserver(world.cluster, measured, lambda: self.now, tasks)
         objects = loaded.all_objects()
         schedulers = loaded.profiles if self._connect is None else None
         coverage = Coverage(
             loaded.origin, objects, schedulers, measured.tracker.name_workload, self._skipped_hooks
         )
         nodes, pods = await self._start_observing(observer, player, coverage)
-        await cluster.skip_unread_statuses()
+        await world.skip_unread_statuses()
         input_nodes = nodes.list()
         input_pods = self._name_workloads(loaded.origin.objects_of_kind(Pod) if loaded.origin else ())
         steps = AdminActionRunner(
-            cluster,
+            world,
             loaded,
             measured,
             pods=pods,
@@ -322,7 +320,7 @@ class ScenarioRun:
         result = replace(result, assumptions=coverage.list_assumptions(pods.list()))
         check_steps(result.steps)
         trial = await self._build_trial(
-            cluster,
+            world.cluster,
             result,
             coverage,
             (input_nodes, input_pods),
@@ -330,7 +328,7 @@ class ScenarioRun:
             evicted=steps.evicted,
         )
         if self._inspect is not None:
-            await self._inspect(cluster, trial)
+            await self._inspect(world, trial)
         return trial
 
     async def _start_observing(
@@ -360,7 +358,7 @@ class ScenarioRun:
 
     async def _build_trial(
         self,
-        cluster: ScenarioCluster,
+        cluster: Cluster,
         result: Result,
         coverage: Coverage,
         start: tuple[Sequence[Node], Sequence[tuple[Pod, str]]],

@@ -38,7 +38,7 @@ from kube.scenarios.measuring.control_plane import find_control_plane_nodes
 from kube.scenarios.measuring.measurements import ScenarioMeasurements
 from kube.scenarios.names import format_name_list, format_reference, object_reference
 from kube.scenarios.result import DrainImpact, StepResult, list_availability_gap_causes
-from kube.scenarios.virtual_cluster import ScenarioCluster
+from kube.scenarios.virtual_cluster import ScenarioWorld
 from kube.snapshots.marks import get_original_controller_kind
 
 FIELD_MANAGER: Final = "kube-simulate"
@@ -61,7 +61,7 @@ class AdminActionRunner:
 
     def __init__(
         self,
-        cluster: ScenarioCluster,
+        world: ScenarioWorld,
         loaded: LoadedScenario,
         measured: ScenarioMeasurements,
         *,
@@ -74,7 +74,8 @@ class AdminActionRunner:
         self.unfinished = len(loaded.scenario.steps)
         self.evicted: dict[str, Pod] = {}
         """One pod of each workload that a drain has tried to evict."""
-        self._cluster = cluster
+        self._world = world
+        self._cluster = cluster = world.cluster
         self._client = cluster.reader
         self._loaded = loaded
         self._measured = measured
@@ -344,7 +345,7 @@ class AdminActionRunner:
         group = find_node_group(self._loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         usual = draw_if_distribution((group and group.boot) or _DEFAULT_BOOT_SECONDS, self._rng)
         deadline = self._now() + MAX_NODE_PROVISION_SECONDS
-        await self._cluster.launch_node_like(node, name, usual if step.boot is None else step.boot)
+        await self._world.launch_node_like(node, name, usual if step.boot is None else step.boot)
         while self._now() < deadline:
             with suppress(NotFoundError):
                 if is_node_ready(await self._client.get(Node, name)):

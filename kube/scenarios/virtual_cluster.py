@@ -1,4 +1,4 @@
-"""The clusters that scenarios run on: one for real time, and one for virtual time that skips needless work."""
+"""The cluster that a scenario runs on."""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -19,6 +19,7 @@ from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import default_node_config
+from kube.cluster.plan import ClusterExtensions
 from kube.controllers.deployment.progress import is_rollout_complete
 from kube.kubelet.config import AlwaysHealthyNodeConfig, KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
@@ -47,52 +48,61 @@ controllers are slow: each pod change makes them scan all of a Service's pods.
 """
 
 
-class ScenarioCluster(Cluster):
-    """A cluster that stands in for the webhooks, CSI drivers and cloud of a real one."""
+class ScenarioWorld:
+    """A cluster, with stand-ins for the webhooks, CSI drivers and cloud of a real one.
 
-    def __init__(self, loaded: LoadedScenario, **settings: Any) -> None:
-        # ``volumes`` does the work of the attach/detach controller, which would wait for a driver in vain.
-        super().__init__(**settings | {"controllers": (*settings["controllers"], "-attachdetach")})
+    On virtual time, it skips work to simulate faster:
+    - It stores only Warning Events, which explain availability gaps.
+    - It drops scheduler Events, which duplicate pod conditions.
+    - Its components' watches never time out, so they need no bookmarks.
+    """
+
+    def __init__(self, loaded: LoadedScenario, *, is_virtual: bool, **settings: Any) -> None:
         self._loaded = loaded
+        self._is_virtual = is_virtual
         self._node_numbers = count(_FIRST_ADDED_NODE_NUMBER)
-        self.volumes = SingleNodeVolumes(loaded.all_objects(), self)
         self._steady_deployments: set[str] = set()
+        # ``volumes`` does the work of the attach/detach controller, which would wait for a driver in vain.
+        settings["controllers"] = (*settings["controllers"], "-attachdetach")
+        settings["extensions"] = ClusterExtensions(
+            wrap_transport=self._wrap_transport, node_parts=self._add_attacher
+        )
+        self.cluster = Cluster(**settings)
+        self.volumes = SingleNodeVolumes(loaded.all_objects(), self.cluster)
 
     async def skip_unread_statuses(self) -> None:
         """Stops counting replicas in the statuses of Deployments that will have no rollout. Only a rollout reads these
         counts: the measurements and PodDisruptionBudgets look at the pods.
         """
         if self._loaded.changes_only_nodes:
-            deployments = await self.reader.list(Deployment)
+            deployments = await self.cluster.reader.list(Deployment)
             self._steady_deployments.update(
                 each.metadata.uid for each in deployments if is_rollout_complete(each, each.status)
             )
 
-    def node_parts(self, config: KubeletConfig) -> SimulatedNodes:
-        parts = super().node_parts(config)
+    def _add_attacher(self, _: KubeletConfig, parts: SimulatedNodes) -> SimulatedNodes:
         parts.attacher = self.volumes
         return parts
 
-    def component_transport(self, component: str, user: UserInfo) -> Transport:
-        inner, origin = super().component_transport(component, user), self._loaded.origin
-        if origin is None or component != "controller-manager":
-            return inner
-        return _PodMutatingTransport(
-            inner, partial(origin.siblings.complete, rules=self._loaded.scenario.pods)
-        )
+    def _wrap_transport(self, component: str, _: UserInfo, transport: Transport) -> Transport:
+        if (origin := self._loaded.origin) is not None and component == "controller-manager":
+            complete = partial(origin.siblings.complete, rules=self._loaded.scenario.pods)
+            transport = _PodMutatingTransport(transport, complete)
+        if self._is_virtual:
+            transport = _WriteFilteringTransport(transport, component, self._steady_deployments)
+        return transport
 
     async def launch_node_like(self, node: Node, name: str, boot: float) -> None:
         """Starts a node that resembles ``node``, and registers after ``boot`` seconds. The caller must check that it becomes Ready."""
         zone, usual = node.metadata.labels.get(ZONE_LABEL, ""), default_node_config(next(self._node_numbers))
         config = build_config_like(node, name, zone, usual)
-        assert self._machines is not None
-        if self._machines.cloud is not None:
+        if (cloud := self.cluster.node_machines.cloud) is not None:
             # The autoscaler must know that the node is coming, or it would add another.
-            self._machines.cloud.launch_machine(config, boot)
+            cloud.launch_machine(config, boot)
         else:
-            await self.system.clock.sleep(boot)
+            await self.cluster.system.clock.sleep(boot)
             with suppress(TimeoutError):
-                await self.add_node(config)
+                await self.cluster.add_node(config)
 
 
 class _PodMutatingTransport:
@@ -112,19 +122,6 @@ class _PodMutatingTransport:
 
     async def aclose(self) -> None:
         await self._inner.aclose()
-
-
-class VirtualCluster(ScenarioCluster):
-    """A cluster that skips work to simulate faster:
-    - It stores only Warning Events, which explain availability gaps.
-    - It drops scheduler Events, which duplicate pod conditions.
-    - Its components' watches never time out, so they need no bookmarks.
-    """
-
-    def component_transport(self, component: str, user: UserInfo) -> Transport:
-        return _WriteFilteringTransport(
-            super().component_transport(component, user), component, self._steady_deployments
-        )
 
 
 class _WriteFilteringTransport:

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
@@ -89,15 +89,24 @@ class MemberWithStorage:
         return self.member.raft.term if self.member is not None else self.storage.hard_state.term
 
 
+class DeferredWrites(Protocol):
+    """Writes that a client has put off until something could observe them, or make them fail."""
+
+    def end_pauses(self) -> None:
+        """Called when a member stops, or an alarm is raised."""
+
+    async def catch_up(self) -> None:
+        """Awaited before a caller stops a member, or raises an alarm."""
+
+    async def before_access(self, key: bytes, range_end: bytes, *, is_watch: bool = False) -> None: ...
+
+
 class StoreFrontend(MemberObserver, ABC):
     """Routes client requests to Raft members. ``start_member`` and ``on_member_stopped`` add and remove running
     members; their storage is kept across restarts.
     """
 
     voters: tuple[int, ...]
-
-    on_outage: Callable[[], None] | None = None
-    """Called when a member stops or an alarm is raised."""
 
     def __init__(  # noqa: PLR0917  # only called by its two subclasses
         self,
@@ -108,7 +117,9 @@ class StoreFrontend(MemberObserver, ABC):
         directory: "StoreDirectory | None",
         replicas: Iterable[MemberWithStorage],
         cluster_id: int,
+        deferred: DeferredWrites | None = None,
     ) -> None:
+        self._deferred = deferred
         self.config = config
         self.cluster_id = cluster_id
         self.directory = directory
@@ -210,8 +221,8 @@ class StoreFrontend(MemberObserver, ABC):
         replica = self._replicas[member.id]
         if replica.member is not member:
             return
-        if self.on_outage is not None:
-            self.on_outage()
+        if self._deferred is not None:
+            self._deferred.end_pauses()
         self._transport.detach(member.id)
         replica.member = None
         replica.submit = reject_input_when_stopped
@@ -405,8 +416,8 @@ class StoreFrontend(MemberObserver, ABC):
 
     async def activate_alarm(self, alarm: Alarm) -> None:
         """Activates an alarm on all members by writing it to the Raft log."""
-        if self.on_outage is not None:
-            self.on_outage()
+        if self._deferred is not None:
+            self._deferred.end_pauses()
         self._log.error(Checked("alarm"), member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 

@@ -5,7 +5,7 @@ machine directly.
 """
 
 import random
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from kube.base.clock import Clock
@@ -23,7 +23,7 @@ from kube.store.errors import (
     MemberNotFoundError,
     MemberNotLearnerError,
 )
-from kube.store.front import StoreFrontend
+from kube.store.front import DeferredWrites, StoreFrontend
 from kube.store.kv import (
     DeleteRange,
     DeleteRangeResult,
@@ -82,6 +82,7 @@ class LocalStore(StoreClient):
         directory: "StoreDirectory | None" = None,
         *,
         front: StoreFrontend | None = None,
+        deferred: DeferredWrites | None = None,
     ) -> None:
         """Requires a running event loop.
 
@@ -93,10 +94,7 @@ class LocalStore(StoreClient):
         self._lease_clock = clock
         self._rng = rng
         self._subscriptions = self.front.subscriptions
-        self.before_access: Callable[[bytes, bytes, bool], Awaitable[None]] | None = None
-        """Awaited with the key and range end of a request, and whether it is a watch."""
-        self.before_outage: Callable[[], Awaitable[None]] | None = None
-        """Awaited before a caller stops a member or raises an alarm."""
+        self._deferred = deferred
 
     # ---- writes
 
@@ -121,8 +119,8 @@ class LocalStore(StoreClient):
         if not key or ignore_value or ignore_lease:
             check_put(request)
         notes = None if note is None else {key: note}
-        if self.before_access is not None:
-            await self.before_access(key, b"", False)
+        if self._deferred is not None:
+            await self._deferred.before_access(key, b"")
         result: PutResult = await self.front.propose(request, len(key) + len(value), notes)
         return result
 
@@ -132,8 +130,8 @@ class LocalStore(StoreClient):
         request = DeleteRange(to_bytes("key", key), to_bytes("range_end", range_end or b""), bool(prev_kv))
         if not key:
             raise EmptyKeyError
-        if self.before_access is not None:
-            await self.before_access(request.key, request.range_end, False)
+        if self._deferred is not None:
+            await self._deferred.before_access(request.key, request.range_end)
         result: DeleteRangeResult = await self.front.propose(
             request, len(request.key) + len(request.range_end)
         )
@@ -142,8 +140,8 @@ class LocalStore(StoreClient):
     async def txn(self, txn: Txn) -> TxnResult:
         notes: dict[bytes, object] = {}
         request = coerce_txn(txn, notes)
-        if self.before_access is not None:
-            await self.before_access(b"\0", b"\0", False)
+        if self._deferred is not None:
+            await self._deferred.before_access(b"\0", b"\0")
         return await self.front.execute_txn(request, notes or None)
 
     def optimistic_put(
@@ -183,8 +181,8 @@ class LocalStore(StoreClient):
             request = coerce_range(request)
         if not request.key:
             raise EmptyKeyError
-        if self.before_access is not None:
-            await self.before_access(request.key, request.range_end, False)
+        if self._deferred is not None:
+            await self._deferred.before_access(request.key, request.range_end)
         front = self.front
         member = (
             front.get_leader_or_any_member()
@@ -213,8 +211,8 @@ class LocalStore(StoreClient):
     ) -> WatchStream:
         if not key:
             raise EmptyKeyError
-        if self.before_access is not None:
-            await self.before_access(key, range_end, True)
+        if self._deferred is not None:
+            await self._deferred.before_access(key, range_end, is_watch=True)
         await self.front.wait_for_readable_member()
         subscription = Subscription(
             key,
@@ -305,8 +303,8 @@ class LocalStore(StoreClient):
         return (await self.front.wait_for_readable_member()).machine.alarms
 
     async def raise_alarm(self, alarm: Alarm) -> None:
-        if self.before_outage is not None:
-            await self.before_outage()
+        if self._deferred is not None:
+            await self._deferred.catch_up()
         await self.front.activate_alarm(alarm)
 
     async def disarm(self, alarm: Alarm) -> tuple[Alarm, ...]:
@@ -321,8 +319,8 @@ class LocalStore(StoreClient):
 
         The snapshot shares its data with the store instead of copying it.
         """
-        if self.before_access is not None:
-            await self.before_access(b"\0", b"\0", False)
+        if self._deferred is not None:
+            await self._deferred.before_access(b"\0", b"\0")
         member = self.front.get_linearizable_member_nowait() or await self.front.wait_for_readable_member()
         return Snapshot(
             member.applied_index, member.applied_term, member.node.conf_state, member.machine.snapshot()

@@ -14,7 +14,7 @@ from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.corruption import find_corrupt_members
 from kube.store.errors import NoLeaderError, StoppedError
-from kube.store.front import HASH_PAUSE, MemberWithStorage, StoreFrontend
+from kube.store.front import HASH_PAUSE, DeferredWrites, MemberWithStorage, StoreFrontend
 from kube.store.member import Input, Member, StartElection
 from kube.store.membership import cluster_id
 from kube.store.proposals import PendingProposal
@@ -47,6 +47,8 @@ class InProcessFrontend(StoreFrontend):
         rng: random.Random,
         transport: Transport | None = None,
         directory: "StoreDirectory | None" = None,
+        *,
+        deferred: DeferredWrites | None = None,
     ) -> None:
         """``transport`` carries the messages between store members. By default, they are passed in memory
         without being copied.
@@ -66,6 +68,7 @@ class InProcessFrontend(StoreFrontend):
                 for voter in self.voters
             ],
             cluster_id(self.voters) if directory is None else directory.cluster_id,
+            deferred,
         )
         self._name = "member"
         self._client_urls: tuple[str, ...] = ()

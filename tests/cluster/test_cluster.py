@@ -33,7 +33,7 @@ from kube.api.types.rbac_v1 import ClusterRole
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apiserver.server import ListenError
 from kube.base.clock import LoopClock
-from kube.cluster.cluster import ClusterConfig
+from kube.cluster.config import ClusterConfig
 from kube.store.kv import prefix_end
 from tests.store.waiting import slept
 

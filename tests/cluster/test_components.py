@@ -9,7 +9,8 @@ from kube import Cluster
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.core_v1 import ComponentStatus, Node, Pod
-from kube.cluster.cluster import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
+from kube.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
+from kube.cluster.plan import ClusterExtensions
 from tests.cluster.test_cluster import deployment
 
 
@@ -43,19 +44,19 @@ async def test_kubectl_get_componentstatuses_shows_what_runs() -> None:
     assert states == {"controller-manager": "True", "etcd-0": "True", "scheduler": "False"}
 
 
-async def test_a_subclass_decides_how_each_component_reaches_the_api() -> None:
+async def test_an_extension_decides_how_each_component_reaches_the_api() -> None:
     asked = []
 
-    class Seen(Cluster):
-        def component_transport(self, component, user):
-            asked.append((component, user.username))
-            return super().component_transport(component, user)
+    def wrap_transport(component, user, transport):
+        asked.append((component, user.username))
+        return transport
 
-        def node_parts(self, config):
-            asked.append(("node", config.node_name))
-            return super().node_parts(config)
+    def node_parts(config, parts):
+        asked.append(("node", config.node_name))
+        return parts
 
-    async with Seen(nodes=1) as cluster:
+    extensions = ClusterExtensions(wrap_transport=wrap_transport, node_parts=node_parts)
+    async with Cluster(nodes=1, extensions=extensions) as cluster:
         await cluster.stop_component(SCHEDULER_NAME)
         await cluster.start_component(SCHEDULER_NAME)
     assert asked == [

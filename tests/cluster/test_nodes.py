@@ -7,6 +7,7 @@ import pytest
 
 from kube import Cluster, ConfigurationError, KubeletConfig
 from kube.api.types.apps_v1 import ReplicaSet
+from kube.cluster.nodes import ClusterNodes
 from kube.cluster.out_of_service import take_out_of_service
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.cluster.ownership.node_owner import OWNER, SILENCE_SECONDS, describe_owner
@@ -62,12 +63,12 @@ async def test_an_eviction_waits_only_for_workloads_with_replicas():
 
 @on_virtual_time
 async def test_a_restored_node_may_be_added_once_more_and_never_fails_the_start(monkeypatch, caplog):
-    node_parts = Cluster.node_parts
+    create_node = ClusterNodes.create_node
 
-    def fail_for_broken(cluster, config):
+    def fail_for_broken(machines, config, parts):
         if config.node_name == "broken":
             raise OSError("no runtime")
-        return node_parts(cluster, config)
+        return create_node(machines, config, parts)
 
     async with open_virtual_store() as store:
         async with create_cluster(store=store) as cluster:
@@ -75,7 +76,7 @@ async def test_a_restored_node_may_be_added_once_more_and_never_fails_the_start(
             await cluster.add_node("broken")
             await cluster.kill_node("broken")
             await cluster.client.patch("node/broken", {"status": {"conditions": None}}, subresource="status")
-        monkeypatch.setattr(Cluster, "node_parts", fail_for_broken)
+        monkeypatch.setattr(ClusterNodes, "create_node", fail_for_broken)
         with pytest.raises(OSError, match="no runtime"):
             await create_cluster(nodes=[KubeletConfig(node_name="broken")]).start()
         async with asyncio.timeout(10), create_cluster(store=store) as cluster:
@@ -139,7 +140,7 @@ async def test_an_eviction_waits_for_the_new_status_although_the_process_was_hel
 @on_virtual_time
 async def test_all_killed_nodes_share_one_watch_of_the_store():
     async with create_cluster(nodes=2) as cluster:
-        watch = cluster.store.watch = Mock(wraps=cluster.store.watch)
+        watch = cluster._run.store.watch = Mock(wraps=cluster._run.store.watch)
         for name in tuple(cluster.nodes):
             await cluster.kill_node(name)
             await cluster.client.delete("node", name)

@@ -27,6 +27,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector
+from kube.cluster.plan import ClusterExtensions
 from kube.store.kv import Store
 from kube.store.local import LocalStore, StoreConfig
 from tests.cluster.test_cluster import deployment
@@ -126,8 +127,11 @@ class Interrupted(Cluster):
 
     lost = 0
 
-    def component_transport(self, component: str, user: UserInfo) -> Transport:
-        cluster, transport = self, super().component_transport(component, user)
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings, extensions=ClusterExtensions(wrap_transport=self._wrap))
+
+    def _wrap(self, _component: str, _user: UserInfo, transport: Transport) -> Transport:
+        cluster = self
 
         class Once:
             watch = staticmethod(transport.watch)

@@ -104,8 +104,8 @@ async def test_deleted_nodes_and_stopped_operators_are_forgotten():
         await cluster.kill_node("deleted-first")
         async with Operator(webhooks=[Webhook(Secret, validate=lambda _: None)]).running(cluster.client):
             pass
-        assert cluster._machines._killed == cluster.loopback.webhook_handlers == {}
-        assert list(cluster._machines.shared.broadcaster._clients) == ["node-0"]
+        assert cluster.node_machines._killed == cluster.loopback.webhook_handlers == {}
+        assert list(cluster.node_machines.shared.broadcaster._clients) == ["node-0"]
 
 
 def test_the_scheduler_forgets_the_labels_of_deleted_nodes():

@@ -1,13 +1,14 @@
 """Runs the same seeded cluster with and without its shortcuts, and compares all that a client can see.
 
 The shortcuts are skipped Lease renewals and reused parts of protobuf messages. Only resource versions and request
-counts may differ. A seeded cluster never defers its scheduler, so test_deferred_scheduler.py compares that.
+counts may differ.
 """
 
 import asyncio
 import random
 from collections import defaultdict
 from contextlib import AsyncExitStack
+from functools import partial
 from unittest.mock import patch
 
 import msgspec
@@ -19,6 +20,7 @@ from kube.api.protobuf import encode_message, generator
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import LoopClock
+from kube.cluster.plan import ClusterExtensions
 from kube.simulation.loop import run
 from kube.store.administration import Alarm, AlarmType
 
@@ -32,11 +34,8 @@ LEASE_RULE = {
 }
 
 
-class OrdinaryCluster(Cluster):
-    """A subclass that can see its components' requests gets all of them."""
-
-    def component_transport(self, component, user):
-        return super().component_transport(component, user)
+ORDINARY = ClusterExtensions(wrap_transport=lambda _component, _user, transport: transport)
+"""A wrapper that can see the components' requests gets all of them."""
 
 
 def without_versions(value):
@@ -59,7 +58,8 @@ def build_deployment(name):
 class Witness:
     """Records what a client sees and when, in one history for each object."""
 
-    def __init__(self, cluster, clock, stack):
+    def __init__(self, create_cluster, cluster, clock, stack):
+        self.create_cluster = create_cluster
         self.cluster = cluster
         self.client = cluster.client
         self.clock = clock
@@ -208,13 +208,13 @@ async def add_quota(witness):
 
 async def copy_snapshot(witness):
     snapshot = await witness.cluster.snapshot()
-    async with type(witness.cluster)(snapshot=snapshot, clock=witness.clock, seed=1) as copy:
+    async with witness.create_cluster(snapshot=snapshot, clock=witness.clock, seed=1) as copy:
         await witness.list_leases(copy.client)
 
 
 async def run_second_cluster(witness):
     """Its nodes have the same names."""
-    async with type(witness.cluster)(nodes=3, clock=witness.clock, seed=1) as other:
+    async with witness.create_cluster(nodes=3, clock=witness.clock, seed=1) as other:
         await asyncio.sleep(200)
         await other.kill_node("node-1")
         await asyncio.sleep(100)
@@ -261,14 +261,14 @@ ACTIONS = {
 }
 
 
-async def observe(cluster_class, action, seed):
+async def observe(create_cluster, action, seed):
     """Returns the histories, and the number of requests before the action."""
     clock = LoopClock(1.7e9)
     async with (
-        cluster_class(nodes=3, replicas=3, seed=seed, clock=clock) as cluster,
+        create_cluster(nodes=3, replicas=3, seed=seed, clock=clock) as cluster,
         AsyncExitStack() as stack,
     ):
-        witness = Witness(cluster, clock, stack)
+        witness = Witness(create_cluster, cluster, clock, stack)
         for kind in ("nodes", "pods", "events"):
             await witness.watch(kind, stack)
         await cluster.client.create(build_deployment("web"))
@@ -284,7 +284,7 @@ async def observe(cluster_class, action, seed):
 @pytest.mark.parametrize(("seed", "name"), [*enumerate(ACTIONS), (0, "partition"), (1, "partition")])
 def test_a_client_sees_the_same_with_and_without_the_shortcuts(seed, name):
     with patch.dict(generator._REMEMBERED_RESULTS, clear=True), patch.dict(generator.ENCODERS, clear=True):
-        expected, all_requests = run(observe(OrdinaryCluster, ACTIONS[name], seed))
+        expected, all_requests = run(observe(partial(Cluster, extensions=ORDINARY), ACTIONS[name], seed))
     seen, requests = run(observe(Cluster, ACTIONS[name], seed))
     assert requests < all_requests - 60
     assert seen.keys() == expected.keys()
@@ -317,7 +317,7 @@ async def test_advance_skips_renewals_and_real_time_does_not():
         async with cluster.client.watch("leases", namespace=LEASES):
             assert await count_renewals(cluster, cluster.advance("10m")) >= 118
         now = (await cluster.advance("1h")).timestamp()
-        assert not cluster._renewals.may_skip()
+        assert not cluster._lifecycle.renewals.may_skip()
         for lease in await cluster.client.list("leases", namespace=LEASES):
             assert now - to_seconds(lease.spec.renew_time) < 11
         assert not await cluster.client.list("events", field_selector="reason=NodeNotReady")
@@ -348,8 +348,19 @@ def test_the_last_skipped_renewal_is_never_in_the_future():
         async with Cluster(nodes=1, seed=1, clock=clock) as cluster:
             for _ in range(120):
                 await asyncio.sleep(1)
-                last = cluster._renewals.get_last_skipped_time("node-0")
+                last = cluster._lifecycle.renewals.get_last_skipped_time("node-0")
                 assert last <= clock.monotonic()
             assert last > clock.monotonic() - 11
 
     run(main())
+
+
+def test_reading_the_store_attribute_changes_nothing():
+    async def count_revisions(*, reads_attribute):
+        async with Cluster(nodes=2, seed=1, clock=LoopClock(1.7e9)) as cluster:
+            if reads_attribute:
+                assert cluster.store.leader
+            await asyncio.sleep(3600)
+            return await cluster.store.current_revision()
+
+    assert run(count_revisions(reads_attribute=True)) == run(count_revisions(reads_attribute=False))

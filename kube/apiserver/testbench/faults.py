@@ -143,8 +143,13 @@ class Faults:
     """
 
     def __init__(
-        self, interceptor: ApiRequestInterceptor, table: Callable[[], ResourceTable], clock: Clock
+        self,
+        interceptor: ApiRequestInterceptor,
+        table: Callable[[], ResourceTable],
+        clock: Clock,
+        on_added: Callable[[], None],
     ) -> None:
+        self._on_added = on_added
         self._clock = clock
         self._interceptor = interceptor
         self._table = table
@@ -244,8 +249,7 @@ class Faults:
         rule = Rule(next(self._ids), spec, self._unregister_rule)
         self._rules[rule.id] = rule
         self._interceptor.faults = self
-        if self._interceptor.on_fault_added is not None:
-            self._interceptor.on_fault_added()
+        self._on_added()
         for watch in tuple(self._interceptor.watches) if spec.action in WATCH_ACTIONS else ():
             if not rule.takes(watch.call):
                 continue

@@ -2,18 +2,19 @@
 
 import asyncio
 import gc
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
-from functools import partial
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, cast
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
+from kube.base.clock import Clock
 from kube.cli.envtest.shared_store import JournaledEtcdStore, take_over_store
 from kube.cli.errors import CommandError
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cluster.cluster import Cluster
+from kube.cluster.plan import ClusterExtensions
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.store.kv import Store
 
@@ -21,43 +22,38 @@ if TYPE_CHECKING:
     from kube.store.local import LocalStore
 
 
-class _ClusterWithEtcd(Cluster):
-    """The cluster of ``kube envtest``. It starts with the data that the fake ``etcd`` binary has saved, and
-    serves its store to etcd clients.
-    """
-
-    def __init__(self, shared: JournaledEtcdStore, **settings: Any) -> None:
-        if (state := shared.journal.state) is not None:
-            from kube.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
-            from kube.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
-
-            contents = SnapshotContents(
-                revision=state.revision, keys=state.keys, leases=state.leases, time=state.time
-            )
-            settings["snapshot"] = Snapshot(contents)
-        super().__init__(**settings)
-        self._shared = shared
-
-    async def _on_store_opened(self, store: Store) -> None:
-        await self._shared.start_serving(cast("LocalStore", store), self._clock)
-
-    async def stop(self) -> None:
-        await self._shared.stop_serving()
-        await super().stop()
-
-
 async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -> None:
     """Runs the cluster on the etcd at ``servers``, with keys under ``prefix``. Raises CommandError."""
-    shared = take_over_store(servers, prefix)
-    await run_cluster_until_signal(
-        settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared)
-    )
+    if (shared := take_over_store(servers, prefix)) is not None:
+        settings = settings | _build_etcd_settings(shared)
+    await run_cluster_until_signal(settings)
+
+
+def _build_etcd_settings(shared: JournaledEtcdStore) -> dict[str, Any]:
+    """The cluster starts with the data that the fake ``etcd`` binary has saved, and serves its store to etcd clients."""
+
+    @asynccontextmanager
+    async def serve(store: Store, clock: Clock) -> AsyncIterator[None]:
+        try:
+            await shared.start_serving(cast("LocalStore", store), clock)
+            yield
+        finally:
+            await shared.stop_serving()
+
+    settings: dict[str, Any] = {"extensions": ClusterExtensions(use_store=serve)}
+    if (state := shared.journal.state) is not None:
+        from kube.snapshots.contents import SnapshotContents  # noqa: PLC0415  # lazy import: only needed to restore data
+        from kube.snapshots.snapshot import Snapshot  # noqa: PLC0415  # lazy import: only needed to restore data
+
+        settings["snapshot"] = Snapshot(
+            SnapshotContents(revision=state.revision, keys=state.keys, leases=state.leases, time=state.time)
+        )
+    return settings
 
 
 async def run_cluster_until_signal(
     settings: dict[str, Any],
-    when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext,
-    make: Callable[..., Cluster] = Cluster,
+    when_ready: Callable[[Cluster], AbstractAsyncContextManager[object]] = nullcontext,
 ) -> None:
     """Runs ``Cluster(**settings)`` until a stop signal arrives. The context manager ``when_ready(cluster)``
     is entered once the cluster has started. Raises CommandError.
@@ -65,7 +61,7 @@ async def run_cluster_until_signal(
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
     try:
-        cluster = make(**settings)
+        cluster = Cluster(**settings)
     except (ValueError, ConfigurationError) as error:
         raise CommandError(str(error)) from None
     try:
@@ -73,7 +69,7 @@ async def run_cluster_until_signal(
             gc.freeze()
             gc.set_threshold(*GC_THRESHOLDS)
             gc.enable()
-            with when_ready(cluster):
+            async with when_ready(cluster):
                 await run_until_stopped(stopped, cluster.wait())
     except (
         ListenError,

@@ -1,7 +1,7 @@
 """Shows the control plane's components as mirror pods in kube-system, as kubeadm does. No container runs for them."""
 
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from kube.api.types import core_v1 as v1
 from kube.apimachinery.errors import ApiError, NotFoundError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.time import Time
+from kube.base.concurrency.tasks import TaskOwner
 from kube.cli.kind.nodes import CONTROL_PLANE
 from kube.client.typed import TypedClient
 from kube.cluster.cluster import Cluster
@@ -26,27 +27,29 @@ _NAMESPACE: Final = "kube-system"
 _REPAIR_SECONDS: Final = 5.0
 
 
-class KindCluster(Cluster):
-    async def start(self) -> None:
-        await super().start()
-        await self._repair_component_pods()
-        self._steps.continue_in_background(self._keep_component_pods(), "component pods")
+@asynccontextmanager
+async def keep_component_pods(cluster: Cluster) -> AsyncIterator[None]:
+    """Creates the pods, and restores deleted ones until the block ends, as a kubelet does."""
 
-    async def _keep_component_pods(self) -> None:
-        """A kubelet restores a deleted mirror pod too."""
+    async def keep_repairing() -> None:
+        clock = cluster.system.clock
         while True:
-            await self.system.clock.sleep(_REPAIR_SECONDS)
-            await self._repair_component_pods()
+            await clock.sleep(_REPAIR_SECONDS)
+            await _repair_pods(cluster)
 
-    async def _repair_component_pods(self) -> None:
-        names = [name for name, node in self.nodes.items() if CONTROL_PLANE in node.config.labels]
-        for name in names:
-            with suppress(
-                ApiError
-            ):  # a policy or a fault may refuse the request, so the next round tries again
-                node = await self.reader.get(v1.Node, name)
-                for pod in _build_pods(node):
-                    await _ensure_running(self.reader, pod, self.nodes[name].config.node_ip)
+    await _repair_pods(cluster)
+    async with TaskOwner("component pods") as tasks:
+        tasks.start(keep_repairing(), name="repair")
+        yield
+
+
+async def _repair_pods(cluster: Cluster) -> None:
+    configs = [node.config for node in cluster.nodes.values() if CONTROL_PLANE in node.config.labels]
+    for config in configs:
+        with suppress(ApiError):  # a policy or a fault may refuse the request, so the next round tries again
+            node = await cluster.reader.get(v1.Node, config.node_name)
+            for pod in _build_pods(node):
+                await _ensure_running(cluster.reader, pod, config.node_ip)
 
 
 def _build_pods(node: v1.Node) -> Iterator[v1.Pod]:

@@ -7,8 +7,8 @@ import gc
 import io
 import os
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stderr
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, redirect_stderr
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -42,6 +42,15 @@ def _build_settings(options: str, source: str, copy: str) -> dict[str, Any]:
     sys.stderr.writelines(dict.fromkeys(warnings.getvalue().splitlines(keepends=True)))
     sys.stderr.flush()
     return settings | {"image_dir": image_directory().absolute()}
+
+
+@asynccontextmanager
+async def _complete_cluster(named: NamedCluster, cluster: "Cluster") -> AsyncIterator[None]:
+    from kube.cli.kind.component_pods import keep_component_pods  # noqa: PLC0415  # lazy import: see main
+
+    async with keep_component_pods(cluster):
+        with _register_cluster(named, cluster):
+            yield
 
 
 @contextmanager
@@ -78,10 +87,9 @@ def main() -> None:
         redirect_output_to_log(named)
         (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name
         from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # lazy import: imports are faster once the garbage collector is off
-        from kube.cli.kind.component_pods import KindCluster  # noqa: PLC0415  # likewise
 
         logging.configure(level="WARNING")
-        run(run_cluster_until_signal(settings, partial(_register_cluster, named), KindCluster))
+        run(run_cluster_until_signal(settings, partial(_complete_cluster, named)))
     except (CommandError, ConfigFileError, KubeconfigError, OSError) as error:
         sys.exit(f"ERROR: failed to create cluster: {error}")
 

@@ -1,4 +1,4 @@
-"""The cluster of ``kube up``, which has a user at a terminal."""
+"""The settings for the cluster of ``kube up``, which has a user at a terminal."""
 
 import asyncio
 import os
@@ -9,10 +9,9 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
-from kube.cluster.cluster import Cluster
-from kube.cluster.shutdown import join_names
+from kube.cluster.plan import ClusterExtensions
+from kube.cluster.shutdown import ProgramShutdown, join_names
 
 _UNLIMITED_SECONDS: Final = 365 * 24 * 3600.0
 """As ``shutdown_grace_period``, this leaves only the pods' own grace periods."""
@@ -26,30 +25,25 @@ def format_kubectl(kubeconfig: Path) -> str:
     return join(["kubectl", "--kubeconfig", str(kubeconfig.expanduser().absolute())])
 
 
-class ForegroundCluster(Cluster):
-    def __init__(self, kubectl: str, **settings: Any) -> None:
-        super().__init__(**settings | {"shutdown_grace_period": _UNLIMITED_SECONDS})
-        self._kubectl = kubectl
+def build_foreground_settings(kubectl: str) -> dict[str, Any]:
+    extensions = ClusterExtensions(kubectl=kubectl, while_stopping=_report_stopping_pods)
+    return {"shutdown_grace_period": _UNLIMITED_SECONDS, "extensions": extensions}
 
-    async def stop(self) -> None:
-        async with TaskOwner("progress of the shutdown") as tasks:
-            tasks.start(self._report_stopping_pods(), name="report")
-            await super().stop()
 
-    async def _report_stopping_pods(self) -> None:
-        # A wrapper such as timeout repeats the first Ctrl-C at once, which must not count as the second.
-        await asyncio.sleep(_QUIET_SECONDS)
-        loop, shutdown = asyncio.get_running_loop(), self.program_shutdown
-        if sys.platform == "win32":
-            signal.signal(signal.SIGINT, lambda *_: loop.call_soon_threadsafe(shutdown.kill))
-        else:
-            loop.add_signal_handler(signal.SIGINT, shutdown.kill)
-        reported: list[str] = []
-        while True:
-            names = [f"{name} (up to {seconds:g} s)" for name, seconds in shutdown.waiting.items()]
-            if names and names != reported:
-                get_logger(USER).warning(
-                    f"Waiting for pods to stop: {join_names(names)}. Press Ctrl-C to kill them."
-                )
-                reported = names
-            await asyncio.sleep(_REPORT_SECONDS if reported else _QUIET_SECONDS)
+async def _report_stopping_pods(shutdown: ProgramShutdown) -> None:
+    # A wrapper such as timeout repeats the first Ctrl-C at once, which must not count as the second.
+    await asyncio.sleep(_QUIET_SECONDS)
+    loop = asyncio.get_running_loop()
+    if sys.platform == "win32":
+        signal.signal(signal.SIGINT, lambda *_: loop.call_soon_threadsafe(shutdown.kill))
+    else:
+        loop.add_signal_handler(signal.SIGINT, shutdown.kill)
+    reported: list[str] = []
+    while True:
+        names = [f"{name} (up to {seconds:g} s)" for name, seconds in shutdown.waiting.items()]
+        if names and names != reported:
+            get_logger(USER).warning(
+                f"Waiting for pods to stop: {join_names(names)}. Press Ctrl-C to kill them."
+            )
+            reported = names
+        await asyncio.sleep(_REPORT_SECONDS if reported else _QUIET_SECONDS)

@@ -22,7 +22,7 @@ from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.up.announcement import print_ready_message
-from kube.cli.up.foreground import ForegroundCluster, format_kubectl
+from kube.cli.up.foreground import build_foreground_settings, format_kubectl
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.cluster import Cluster
@@ -107,7 +107,7 @@ async def _start_cluster(
     host, port = settings["listen"]
     try:
         listen = host, DEFAULT_PORT if port is None else port
-        running = ForegroundCluster(kubectl, **{**settings, "listen": listen})
+        running = Cluster(**settings | {"listen": listen} | build_foreground_settings(kubectl))
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:

@@ -13,6 +13,7 @@ from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import describe_shortage
 from kube.base.unpatched import asyncio
+from kube.client.skipped_renewals import SkippedRenewals
 from kube.health.blocked_loop import BlockedLoopReporter
 from kube.health.evidence import Evidence
 from kube.health.ledger import Health, HealthCheck
@@ -33,7 +34,7 @@ _CANCELLED: Final = (
 
 
 class HealthMonitor:
-    def __init__(self, clock: StallTolerantClock) -> None:
+    def __init__(self, clock: StallTolerantClock, renewals: SkippedRenewals) -> None:
         self.evidence = Evidence(clock)
         self._cluster: CheckedCluster | None = None
         self._started_at = clock.now()
@@ -43,7 +44,7 @@ class HealthMonitor:
         self._watcher: BlockedLoopReporter | None = None
         self._sentinel: asyncio.Task[bool] | None = None
         """Ends only if the application cancels all tasks. Actors then seem to run, but get no more events."""
-        self.before_check: Callable[[], Awaitable[None]] | None = None
+        self._renewals = renewals
         self._stalls = 0
         self._clock = clock
 
@@ -110,8 +111,7 @@ class HealthMonitor:
             self._checker = checker.HealthChecker(
                 self._cluster, self.evidence, self._watcher, self._tasks, started_at=self._started_at
             )
-        if self.before_check is not None:
-            await self.before_check()
+        await self._renewals.catch_up()
         return await self._checker.check()
 
     async def aclose(self) -> None:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from itertools import compress
 from operator import attrgetter, is_not
-from typing import Final, Protocol, Self, TypeVar
+from typing import Final, Self, TypeVar
 
 from msgspec import Struct
 
@@ -16,24 +16,13 @@ from kube.api.helpers.nodes import NODE_READY, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
+from kube.client.skipped_renewals import SkippedRenewals
 from kube.controllers.nodelifecycle.health import NodeHealth, update_health
 
 EXCLUDE_DISRUPTION_LABEL: Final = "node.kubernetes.io/exclude-disruption"
 _get_heartbeat_time: Final = attrgetter("health.probe")
 
 T = TypeVar("T")
-
-
-class SkippedRenewals(Protocol):
-    """The Lease renewals that simulated nodes in this process have skipped. They count as heartbeats."""
-
-    def get_last_skipped_time(self, node: str) -> float:
-        """Returns the monotonic time of the node's last skipped renewal, or minus infinity."""
-
-    def is_written_late(self, lease: Lease) -> bool:
-        """Returns whether this version of a Lease holds a skipped renewal."""
-
-    def forget_node(self, node: str) -> None: ...
 
 
 class ObservedNode(Struct):

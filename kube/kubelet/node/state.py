@@ -11,6 +11,7 @@ from kube.base.clock import Clock, SteadyWallClock
 from kube.base.unpatched import asyncio
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.client.events import NORMAL, WARNING
+from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeServiceError
 from kube.kubelet.backoff import RESTART_BACKOFF_RESET, PerKeyBackoff
@@ -19,7 +20,6 @@ from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.admission import NodeResourceUsage, PodAdmissionRejection, check_admission
 from kube.kubelet.node.eviction import check_node_pressure
 from kube.kubelet.node.pre_stop import PreStopHooks
-from kube.kubelet.node.renewal_pause import RenewalSkipper
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
 from kube.kubelet.objects.manager import PodDependencyWatcher
@@ -86,6 +86,7 @@ class NodeState:
         attacher: VolumeAttacher | None = None,
         explain_missing_program: Callable[[str], Awaitable[str]] | None = None,
         first_range: str = "",
+        renewals: SkippedRenewals | None = None,
     ) -> None:
         self.config = config
         self.runtime = runtime
@@ -125,8 +126,8 @@ class NodeState:
         self.network_error = NO_POD_CIDR
         """The reason that pods can't get an IP address yet, or an empty string."""
         self.pre_stop_hooks = PreStopHooks(clock)
-        self.renewal_skipper: RenewalSkipper | None = None
-        """Set while the node is simulated and has no injected fault."""
+        self.renewals = renewals
+        self.has_injected_fault = False
         self._change: asyncio.Event | None = None
         self._container_backoffs: dict[str, PerKeyBackoff] = {}
         self._image_backoffs: dict[str, PerKeyBackoff] = {}
@@ -176,8 +177,8 @@ class NodeState:
 
     def resume_renewals(self) -> None:
         """Makes sure that the next heartbeat is not skipped."""
-        if self.renewal_skipper is not None:
-            self.renewal_skipper.end_pause(self.config.node_name)
+        if self.renewals is not None:
+            self.renewals.end_pause(self.config.node_name)
 
     async def wait_for_change(self) -> None:
         self._change = asyncio.Event()

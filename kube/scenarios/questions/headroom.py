@@ -53,7 +53,7 @@ from kube.scenarios.questions.simulator import Simulator
 from kube.scenarios.reporting.verdict import parse_insufficient_resources
 from kube.scenarios.reporting.words import format_number, pluralize
 from kube.scenarios.trial import Trial
-from kube.scenarios.virtual_cluster import ScenarioCluster
+from kube.scenarios.virtual_cluster import ScenarioWorld
 from kube.scheduler.config.load import load_scheduler_config
 from kube.scheduler.schedule_one import RejectionResult
 from kube.sdk.manifest_reader import is_url
@@ -230,7 +230,7 @@ class _Search:
         """Creates the replicas of one stage after the other, and measures the workloads of the last."""
         found = {}
 
-        async def measure(cluster: ScenarioCluster, trial: Trial) -> None:
+        async def measure(world: ScenarioWorld, trial: Trial) -> None:
             for name, count in stages[-1].items():
                 workload = self.workloads[name]
                 if isinstance(workload, DaemonSet):
@@ -239,7 +239,7 @@ class _Search:
                     )
                     count = self.wanted[name]  # noqa: PLW2901  # only the controller knows the number
                 probe = _Probe(
-                    cluster, trial, workload, count, config=self._config, origin=self._simulator.origin
+                    world, trial, workload, count, config=self._config, origin=self._simulator.origin
                 )
                 found[name] = await probe.measure()
 
@@ -305,7 +305,7 @@ class _Probe:
 
     def __init__(
         self,
-        cluster: ScenarioCluster,
+        world: ScenarioWorld,
         trial: Trial,
         workload: Any,
         count: int,
@@ -314,8 +314,8 @@ class _Probe:
         origin: SourceCluster,
     ) -> None:
         self._origin = origin
-        self._cluster = cluster
-        self._client = cluster.reader
+        self._world = world
+        self._client = world.cluster.reader
         self._trial = trial
         self._workload = workload
         self._namespace = workload.metadata.namespace or "default"
@@ -403,7 +403,7 @@ class _Probe:
                     resource,
                     workload.metadata.name,
                     self._namespace,
-                    self._cluster.system.clock.now(),
+                    self._world.cluster.system.clock.now(),
                 )
                 remarks = [each.text for each in found.findings]
                 refusals = [each.text for each in found.findings if each.reason == "FailedCreate"]
@@ -417,7 +417,7 @@ class _Probe:
 
     async def _place_copies(self, pod: Pod, room: int) -> _Headroom:
         """Places copies of the pod until one is refused. ``room`` is how many its requests alone allow."""
-        node, remarks = await _find_disk_node(self._cluster, pod)
+        node, remarks = await _find_disk_node(self._world, pod)
         total = sum(node in ("", each.spec.node_name) for each in self._placed)
         spec = replace(pod.spec, node_name=node)
         if pinned := get_pod_spec(self._workload).node_name:
@@ -457,15 +457,15 @@ class _Probe:
         return quota._replace(total=total + added)
 
 
-async def _find_disk_node(cluster: ScenarioCluster, pod: Pod) -> tuple[str, list[str]]:
+async def _find_disk_node(world: ScenarioWorld, pod: Pod) -> tuple[str, list[str]]:
     """Returns the node to which a disk confines the pod's copies, or "", and a remark on it. The scheduler does
     not know about attachments, but replicas on other nodes would never start.
     """
-    client, namespace = cluster.reader, pod.metadata.namespace
+    client, namespace = world.cluster.reader, pod.metadata.namespace
     disks = {
         each.metadata.name
         for each in await client.list(PersistentVolume)
-        if cluster.volumes.is_single_node(each)
+        if world.volumes.is_single_node(each)
     }
     for claim in await client.list(PersistentVolumeClaim, namespace=namespace):
         if claim.spec.volume_name in disks and (name := claim.metadata.name) in pod_pvc_names(pod):

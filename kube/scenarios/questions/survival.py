@@ -8,7 +8,6 @@ from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.helpers.pods import is_pod_active
 from kube.api.types.batch_v1 import Job
 from kube.apimachinery.meta.accessor import controller_of, has_condition
-from kube.cluster.cluster import Cluster
 from kube.scenarios.coverage import is_job_pod, is_movable
 from kube.scenarios.inputs.omissions import format_note_listing_names
 from kube.scenarios.inputs.values import ReadyThreshold
@@ -31,6 +30,7 @@ from kube.scenarios.reporting.verdict import MIN_GROUP_SIZE
 from kube.scenarios.reporting.words import pluralize
 from kube.scenarios.result import Result
 from kube.scenarios.trial import Trial
+from kube.scenarios.virtual_cluster import ScenarioWorld
 
 _ZONE_LOSS: Final = "loss of zone"
 _DRAIN: Final = "drain of"
@@ -65,8 +65,8 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
     """
     failed_jobs: set[str] = set()
 
-    async def find_failed_jobs(cluster: Cluster, _: Trial) -> None:
-        jobs = await cluster.reader.list(Job)
+    async def find_failed_jobs(world: ScenarioWorld, _: Trial) -> None:
+        jobs = await world.cluster.reader.list(Job)
         failed_jobs.update(job.metadata.uid for job in jobs if has_condition(job.status.conditions, "Failed"))
 
     step = {"at": 0, "drain": "*", "each": "uncordon", "timeout": simulator.extend_timeout(_DRAIN_SECONDS)}

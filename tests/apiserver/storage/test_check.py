@@ -15,14 +15,14 @@ from tests.apiserver.wire import served
 
 def count_status_calls(cluster: Cluster, monkeypatch: pytest.MonkeyPatch, delay: float = 0.0) -> list[None]:
     calls: list[None] = []
-    status = cluster.store.status
+    status = cluster._run.store.status
 
     async def counted() -> Any:
         calls.append(None)
         await asyncio.sleep(delay)
         return await status()
 
-    monkeypatch.setattr(cluster.store, "status", counted)
+    monkeypatch.setattr(cluster._run.store, "status", counted)
     return calls
 
 

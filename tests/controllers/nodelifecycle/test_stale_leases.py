@@ -6,6 +6,7 @@ from kube import Cluster
 from kube.api.types.core_v1 import Event, Node
 from kube.apimachinery.meta.accessor import find_condition
 from kube.base.clock import LoopClock
+from kube.cluster.plan import ClusterExtensions
 from kube.simulation.loop import run
 
 
@@ -31,14 +32,12 @@ class WithoutLeases:
         return getattr(self._inner, name)
 
 
-class StaleCluster(Cluster):
-    def component_transport(self, component, user):
-        return WithoutLeases(super().component_transport(component, user))
+STALE = ClusterExtensions(wrap_transport=lambda _component, _user, transport: WithoutLeases(transport))
 
 
 def test_the_server_is_asked_before_a_node_is_given_up():
     async def main():
-        async with StaleCluster(nodes=1, replicas=1, seed=1, clock=LoopClock(1.7e9)) as cluster:
+        async with Cluster(extensions=STALE, nodes=1, replicas=1, seed=1, clock=LoopClock(1.7e9)) as cluster:
             client = cluster.client
             await asyncio.sleep(200)
             assert "NodeNotReady" not in [event.reason for event in (await client.list(Event)).items]

@@ -9,6 +9,7 @@ from kube.api.types.external_metrics_v1beta1 import ExternalMetricValue
 from kube.apimachinery.meta.accessor import find_condition, has_condition
 from kube.base.clock import LoopClock
 from kube.client.interface import ObjectList
+from kube.cluster.plan import ClusterExtensions
 from kube.simulation.loop import run
 
 OBJECTS = """
@@ -49,8 +50,9 @@ class Metered:
 class QueueCluster(Cluster):
     queue = "0"
 
-    def component_transport(self, component, user):
-        return Metered(super().component_transport(component, user), self)
+    def __init__(self, **settings):
+        extensions = ClusterExtensions(wrap_transport=lambda _component, _user, inner: Metered(inner, self))
+        super().__init__(**settings, extensions=extensions)
 
 
 def play(replicas, scenario):

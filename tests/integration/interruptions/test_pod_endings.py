@@ -156,7 +156,7 @@ async def test_nothing_is_held_for_a_deleted_pod_or_a_finished_command():
     has_output, may_read = asyncio.Event(), asyncio.Event()
     async with create_process_cluster() as cluster:
         first = await start_pod("first")
-        program = cluster._machines.programs.runner.pods[first.metadata.uid].programs["main"]
+        program = cluster.node_machines.programs.runner.pods[first.metadata.uid].programs["main"]
         async with restoring_counts(ignore=("timer",)):  # a new cluster is still starting watches
             async with restoring_counts(ignore=("timer", "descriptor")):
                 command = asyncio.create_task(program.execute(["echo"], None, read_slowly))

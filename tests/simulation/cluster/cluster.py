@@ -13,6 +13,7 @@ from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cluster.cluster import Cluster
+from kube.cluster.plan import ClusterExtensions
 from kube.kubelet.config import KubeletConfig
 from tests.simulation.cluster.connection import Connection
 from tests.simulation.trace import Trace
@@ -30,7 +31,10 @@ class SimulatedCluster(Cluster):
 
     def __init__(self, chance: SeededRandom, trace: Trace, **settings: Any) -> None:
         self.wall_clock = LoopClock(EPOCH)
-        super().__init__(**settings, clock=self.wall_clock)
+        extensions = ClusterExtensions(
+            wrap_transport=self._connect, node_parts=lambda config, _: self._create_parts(config)
+        )
+        super().__init__(**settings | {"clock": self.wall_clock, "extensions": extensions})
         self.connections: dict[str, Connection] = {}
         self.crashes: dict[str, int] = {}
         """How often the simulation has crashed each actor, by path."""
@@ -41,22 +45,22 @@ class SimulatedCluster(Cluster):
         self._broadcasters: dict[str, EventBroadcaster] = {}
         self._starts = 0
 
-    def component_transport(self, component: str, user: UserInfo) -> Transport:
+    def _connect(self, component: str, _user: UserInfo, inner: Transport) -> Transport:
         """A component has the same connection after each of its starts."""
         if component == "kubelet":  # the nodes would share this transport; here each node has its own
-            return super().component_transport(component, user)
+            return inner
         connection = self.connections.get(component)
         if connection is None:
-            inner = super().component_transport(component, user)
             chance = self._chance.fork(f"connection of {component}")
             connection = self.connections[component] = Connection(inner, component, chance, self._trace)
         return connection
 
-    def node_parts(self, config: KubeletConfig) -> SimulatedNodes:
+    def _create_parts(self, config: KubeletConfig) -> SimulatedNodes:
         """Each node has its own client, so that it can be cut off alone, and starts with empty memory."""
         name = config.node_name
         self.machines[name] = config
-        client = TypedClient(self.component_transport(name, build_node_user_info(name)))
+        user = build_node_user_info(name)
+        client = TypedClient(self._connect(name, user, self.loopback.transport(user)))
         self._starts += 1
         chance = self._chance.fork(f"start {self._starts} of a machine")
         system = self.system
@@ -64,16 +68,16 @@ class SimulatedCluster(Cluster):
         self._broadcasters[name] = broadcaster
         return SimulatedNodes(client, broadcaster, chance)
 
-    async def _stop(self) -> None:
+    async def stop(self) -> None:
         for broadcaster in self._broadcasters.values():
             await broadcaster.aclose()
-        await super()._stop()
+        await super().stop()
 
     # ---- machines
 
     def power_on(self, config: KubeletConfig) -> None:
         """Start a machine without containers. It takes over its Node if there is one."""
-        node = self.nodes[config.node_name] = self.node_parts(config).create_node(config)
+        node = self.nodes[config.node_name] = self._create_parts(config).create_node(config)
         node.spawn(self.system)
 
     async def power_off(self, name: str) -> None:
