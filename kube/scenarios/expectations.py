@@ -160,6 +160,8 @@ class _ScenarioJudge:
                 ledger.leave_unchecked(
                     name, *(each for each in omissions if name in with_gaps or each.reason != "no-requests")
                 )
+        if trial.unmatched_rules:
+            ledger.leave_unchecked(CLUSTER, Omission("unmatched-rule", "; ".join(trial.unmatched_rules)))
         if self.checks and not self._has_evidence and self._is_complete:
             ledger.leave_unchecked(CLUSTER, NOTHING_CHECKED)
         for subject in {f"node/{each.metadata.name}" for each in trial.input_nodes} - self._asked:

@@ -31,6 +31,7 @@ ACCEPTABLE_REASONS: Final = {
     "stranded": "no node that they could use, or no room for their Jobs, is left",
     "unfinished": "they did not finish, and no expectation is about that",
     "incomplete-step": "a step was rejected or did not finish, so its effect was not tested",
+    "unmatched-rule": "a rule matched no pod, so its effect was not tested",
     "volume": "their volumes are not modelled",
     "devices": "the dump lacks the devices that they claim",
     "scheduler": "their scheduler does not run",

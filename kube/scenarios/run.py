@@ -28,6 +28,7 @@ from kube.cluster.cluster import Cluster
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import FailureKind
 from kube.kubelet.simulated.node_groups import find_node_group
+from kube.kubelet.simulated.unmatched_rules import UnmatchedRules
 from kube.scenarios.admission import lacks_parameters, reads_masked_values
 from kube.scenarios.coverage import (
     Coverage,
@@ -179,6 +180,7 @@ class ScenarioRun:
         self._node_kinds = NodeKinds()
         self._settle = settle
         self._inspect = inspect
+        self._rules = UnmatchedRules((*loaded.scenario.pods, *loaded.scenario.images))
         self._accepted = accepted
         self._start_time = inf
         self._skipped_hooks: list[AdmissionHook] = []
@@ -338,7 +340,7 @@ class ScenarioRun:
         listeners: Sequence[ScenarioExecutor | Coverage] = (player, coverage) if origin else (player,)
         nodes, pods = await observer.start(
             [each.on_node_change for each in listeners],
-            [each.on_pod_change for each in listeners],
+            [*(each.on_pod_change for each in listeners), self._show_pod_to_rules],
             has_autoscalers=any(
                 isinstance(obj, HorizontalPodAutoscaler) for obj in self.loaded.all_objects()
             ),
@@ -352,6 +354,10 @@ class ScenarioRun:
             self._measured.tracker.epoch += _COPY_SETTLE_SECONDS
             coverage.compare_copy(nodes.list(), pods.list())
         return nodes, pods
+
+    def _show_pod_to_rules(self, _now: float, _old: Pod | None, new: Pod | None) -> None:
+        if new is not None and self._rules.unmatched:
+            self._rules.observe_pod(new)
 
     def _name_workloads(self, pods: Iterable[Pod]) -> list[tuple[Pod, str]]:
         return [(pod, self._measured.tracker.name_workload(pod)) for pod in pods]
@@ -432,6 +438,7 @@ class ScenarioRun:
             changed=changed,
             unfinished=unfinished,
             unstarted_jobs=unstarted,
+            unmatched_rules=tuple(self._rules.unmatched),
             coverage=coverage,
         )
 

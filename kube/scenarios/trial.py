@@ -32,6 +32,8 @@ class Trial(Struct, frozen=True, kw_only=True):
     """Says for each unfinished rollout, and each Job that failed or never started, what is wrong."""
     unstarted_jobs: Mapping[str, float]
     """For how many seconds each Job has waited that never had a pod on a node."""
+    unmatched_rules: Sequence[str]
+    """Describes each rule in ``pods`` or ``images`` that had no effect."""
     coverage: Coverage
 
     def open_ledger(self, irrelevant: Collection[str] = ()) -> Ledger:

@@ -82,6 +82,25 @@ def test_expectations_are_not_checked_after_a_step_that_did_not_complete(step: T
     assert play_dump(tmp_path, objects, "incomplete-step", **fields).outcome == "holds"
 
 
+@pytest.mark.parametrize(
+    ("field", "rule"),
+    [
+        ("pods", {"image": "mispelt", "script": {"start-delay": "5m"}}),
+        ("images", {"image": "mispelt", "pull-time": "5m"}),
+    ],
+)
+def test_a_scenario_whose_rule_matches_no_pod_is_not_checked(tmp_path, field, rule):
+    def play(**changes):
+        return play_dump(tmp_path, HEALTHY, expect=[{"minReady": 1}], **{field: [rule | changes]})
+
+    result = play()
+    assert result.outcome == "unchecked"
+    assert "Not checked [unmatched-rule]" in format_summary(result)
+    assert "image=mispelt" in format_summary(result)
+    assert play(optional=True).outcome == "holds"
+    assert play(image="*").outcome == "holds"
+
+
 def test_unserved_load_and_an_autoscaler_at_its_maximum_are_in_the_verdict_and_a_chart(
     tmp_path: Path,
 ) -> None:

@@ -57,7 +57,7 @@ def test_simultaneous_checks_share_one_request(monkeypatch: pytest.MonkeyPatch) 
     async def main() -> None:
         async with served() as (cluster, _):
             calls = count_status_calls(cluster, monkeypatch, delay=0.1)
-            check = StoreHealthCheck(cluster.store, LoopClock(0.0), Metrics())
+            check = StoreHealthCheck(cluster._run.store, LoopClock(0.0), Metrics())
             assert await asyncio.gather(*[check.check() for _ in range(20)]) == [""] * 20
             assert len(calls) == 1
 
