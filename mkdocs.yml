@@ -15,7 +15,7 @@ plugins:
       python:
         options:
           docstring_style: null
-          extensions: [scripts/site_attributes.py]
+          extensions: [scripts/site_attributes.py, scripts/public_api.py]
           filters: []
           line_length: 82
           separate_signature: true

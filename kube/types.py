@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kube.base.exports import lazy_exports
 
 if TYPE_CHECKING:
-    from kube.actors.controller_manager import ActivateController, WaitSynced
+    from kube.actors.controller_manager import WaitSynced
     from kube.actors.informer import Handler as InformerHandler
     from kube.actors.informer import Informer as ActorInformer
     from kube.actors.runtime.introspection import ActorInfo
@@ -18,19 +18,10 @@ if TYPE_CHECKING:
     from kube.apimachinery.quantity import Quantity
     from kube.apimachinery.time import Duration, Time
     from kube.apimachinery.watch import WatchEvent
-    from kube.apiserver.audit.log import LogOptions as AuditLogOptions
-    from kube.apiserver.audit.options import WebhookOptions as AuditWebhookOptions
-    from kube.apiserver.audit.policy import Policy as AuditPolicy
-    from kube.apiserver.authentication.configuration import AuthenticationConfiguration
-    from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
     from kube.apiserver.authentication.request_header import RequestHeader
-    from kube.apiserver.authorization.options import WebhookAuthorization
     from kube.apiserver.testbench.rules import Selection as FaultSelection
     from kube.apiserver.tuning import Tuning
-    from kube.apiserver.webhook.in_process import InProcessWebhooks
-    from kube.apiserver.webhook.review import ReviewWebhook
-    from kube.apiserver.webhook.target import Target as WebhookTarget
-    from kube.base.cause import Cause, CauseFactory
+    from kube.base.cause import Cause
     from kube.base.chance import SeededRandom
     from kube.base.clock import Clock
     from kube.base.concurrency.tasks import TaskOwner
@@ -40,7 +31,6 @@ if TYPE_CHECKING:
     from kube.base.metrics import Metrics
     from kube.bench import BenchmarkResult, BenchmarkRow
     from kube.client.cache.lister import LabelMatcher, Lister
-    from kube.client.cache.mutation_detector import MutationDetector
     from kube.client.cache.store import IndexFunction
     from kube.client.classes.model import CrdOptions
     from kube.client.events import EventRecorder
@@ -54,9 +44,7 @@ if TYPE_CHECKING:
     from kube.controllers.framework.interface import Gather, Keys, Listers, ManagedController
     from kube.cri.interface import RuntimeHandler
     from kube.cri.simulated.timelines import Phase
-    from kube.dashboard.interface import RunningCluster
     from kube.kubelet.config import ExtraMount
-    from kube.scenarios.inputs.files import LoadedScenario
     from kube.scenarios.ledger import LedgerEntry
     from kube.scenarios.measuring.collector import PodStage
     from kube.scenarios.result import (
@@ -79,7 +67,6 @@ if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.scheduler.explain import Explanation, NodeExplanation
     from kube.sdk.client import Object, Predicate, Source, Target
-    from kube.sdk.pods.streams import PodStreams
     from kube.sdk.reconciler import Reconcile, WatchPredicate
     from kube.shake.core.differences import Difference, DifferenceKey
     from kube.testing.blocking import BlockingContext, BlockingStream
@@ -92,13 +79,8 @@ if TYPE_CHECKING:
     from kube.why.workloads import Workload as WorkloadAnswer
 else:
     _ORIGINS = {
-        "ActivateController": "kube.actors.controller_manager",
         "ActorInfo": "kube.actors.runtime.introspection",
         "ActorInformer": "kube.actors.informer:Informer",
-        "AuditLogOptions": "kube.apiserver.audit.log:LogOptions",
-        "AuditPolicy": "kube.apiserver.audit.policy:Policy",
-        "AuditWebhookOptions": "kube.apiserver.audit.options:WebhookOptions",
-        "AuthenticationConfiguration": "kube.apiserver.authentication.configuration",
         "AutoscalerAtMaximum": "kube.scenarios.result",
         "Availability": "kube.scenarios.result",
         "AvailabilityGap": "kube.scenarios.result",
@@ -109,7 +91,6 @@ else:
         "BlockingRule": "kube.testing.thread",
         "BlockingStream": "kube.testing.blocking",
         "Cause": "kube.base.cause",
-        "CauseFactory": "kube.base.cause",
         "ClientWatch": "kube.client.watch:Watch",
         "Clock": "kube.base.clock",
         "Configuration": "kube.cluster.config",
@@ -128,7 +109,6 @@ else:
         "GapCause": "kube.scenarios.result:Cause",
         "Gather": "kube.controllers.framework.interface",
         "HasMetadata": "kube.client.keys",
-        "InProcessWebhooks": "kube.apiserver.webhook.in_process",
         "IndexFunction": "kube.client.cache.store",
         "InformerHandler": "kube.actors.informer:Handler",
         "Keys": "kube.controllers.framework.interface",
@@ -138,11 +118,9 @@ else:
         "LedgerEntry": "kube.scenarios.ledger",
         "Listers": "kube.controllers.framework.interface",
         "Load": "kube.scenarios.result",
-        "LoadedScenario": "kube.scenarios.inputs.files",
         "Logger": "kube.base.logging",
         "ManagedController": "kube.controllers.framework.interface",
         "Metrics": "kube.base.metrics",
-        "MutationDetector": "kube.client.cache.mutation_detector",
         "NodeExplanation": "kube.scheduler.explain",
         "NodeRow": "kube.scenarios.result",
         "Object": "kube.sdk.client",
@@ -154,7 +132,6 @@ else:
         "PodAnswer": "kube.why.answer",
         "PodStage": "kube.scenarios.measuring.collector",
         "PodStatusGroup": "kube.why.workloads",
-        "PodStreams": "kube.sdk.pods.streams",
         "Predicate": "kube.sdk.client",
         "Progress": "kube.scenarios.run",
         "Quantity": "kube.apimachinery.quantity",
@@ -164,15 +141,12 @@ else:
         "Resource": "kube.api.resources.record",
         "ResourceShortage": "kube.why.decision",
         "ResourceTable": "kube.api.resources.table",
-        "ReviewWebhook": "kube.apiserver.webhook.review",
-        "RunningCluster": "kube.dashboard.interface",
         "RuntimeHandler": "kube.cri.interface",
         "ScenarioResult": "kube.scenarios.result:Result",
         "SchedulerConfiguration": "kube.scheduler.config.load",
         "SchedulingDecision": "kube.why.decision",
         "SeededRandom": "kube.base.chance",
         "Selector": "kube.client.typed",
-        "SigningKey": "kube.apiserver.authentication.jwt",
         "Source": "kube.sdk.client",
         "Span": "kube.base.durations",
         "StepResult": "kube.scenarios.result",
@@ -183,13 +157,10 @@ else:
         "Transport": "kube.client.interface",
         "Tuning": "kube.apiserver.tuning",
         "TypedClient": "kube.client.typed",
-        "VerifyingKey": "kube.apiserver.authentication.jwt",
         "WaitSynced": "kube.actors.controller_manager",
         "WaitTimes": "kube.scenarios.result",
         "WatchEvent": "kube.apimachinery.watch",
         "WatchPredicate": "kube.sdk.reconciler",
-        "WebhookAuthorization": "kube.apiserver.authorization.options",
-        "WebhookTarget": "kube.apiserver.webhook.target:Target",
         "WhyAnswer": "kube.why.answer:Answer",
         "WhyFinding": "kube.why.evidence:Finding",
         "WorkloadAnswer": "kube.why.workloads:Workload",
@@ -198,13 +169,8 @@ else:
     __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
 
 __all__ = [
-    "ActivateController",
     "ActorInfo",
     "ActorInformer",
-    "AuditLogOptions",
-    "AuditPolicy",
-    "AuditWebhookOptions",
-    "AuthenticationConfiguration",
     "AutoscalerAtMaximum",
     "Availability",
     "AvailabilityGap",
@@ -215,7 +181,6 @@ __all__ = [
     "BlockingRule",
     "BlockingStream",
     "Cause",
-    "CauseFactory",
     "ClientWatch",
     "Clock",
     "Configuration",
@@ -234,7 +199,6 @@ __all__ = [
     "GapCause",
     "Gather",
     "HasMetadata",
-    "InProcessWebhooks",
     "IndexFunction",
     "InformerHandler",
     "Keys",
@@ -244,11 +208,9 @@ __all__ = [
     "Lister",
     "Listers",
     "Load",
-    "LoadedScenario",
     "Logger",
     "ManagedController",
     "Metrics",
-    "MutationDetector",
     "NodeExplanation",
     "NodeRow",
     "Object",
@@ -260,7 +222,6 @@ __all__ = [
     "PodAnswer",
     "PodStage",
     "PodStatusGroup",
-    "PodStreams",
     "Predicate",
     "Progress",
     "Quantity",
@@ -270,15 +231,12 @@ __all__ = [
     "Resource",
     "ResourceShortage",
     "ResourceTable",
-    "ReviewWebhook",
-    "RunningCluster",
     "RuntimeHandler",
     "ScenarioResult",
     "SchedulerConfiguration",
     "SchedulingDecision",
     "SeededRandom",
     "Selector",
-    "SigningKey",
     "Source",
     "Span",
     "StepResult",
@@ -289,13 +247,10 @@ __all__ = [
     "Transport",
     "Tuning",
     "TypedClient",
-    "VerifyingKey",
     "WaitSynced",
     "WaitTimes",
     "WatchEvent",
     "WatchPredicate",
-    "WebhookAuthorization",
-    "WebhookTarget",
     "WhyAnswer",
     "WhyFinding",
     "WorkloadAnswer",

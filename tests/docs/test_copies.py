@@ -55,7 +55,6 @@ VALUES = {
     "Duration": lambda: kube.types.Duration("1m"),
     "Quantity": lambda: kube.types.Quantity("1Gi"),
     "Time": lambda: kube.types.Time("2026-01-01T00:00:00Z"),
-    "AuditOptions": lambda: kube.ClusterConfig(audit={"policy": AUDIT_POLICY, "log": "-"}).audit,
     "Backoff": lambda: actors.Backoff(1, 2),
     "Compare": lambda: store.Compare(b"a", store.CompareTarget.VALUE, store.CompareResult.EQUAL, b"b"),
     "DeleteRange": lambda: store.DeleteRange(b"a"),

@@ -8,6 +8,8 @@ import pytest
 
 from kube import AuthenticationOptions, Cluster, ClusterConfig, ElectionConfig, KubeletConfig
 from kube.actors import Backoff, Result, Supervision
+from kube.apiserver.audit.options import WebhookOptions as AuditWebhookOptions
+from kube.apiserver.webhook.target import Target as WebhookTarget
 from kube.simulation import (
     AutoscalerOptions,
     Exponential,
@@ -19,7 +21,7 @@ from kube.simulation import (
     Uniform,
     Weighted,
 )
-from kube.types import AuditWebhookOptions, Phase, Tuning, WebhookTarget
+from kube.types import Phase, Tuning
 from tests.cri.programs.workloads import build_pod
 
 FIELDS = [

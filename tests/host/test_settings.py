@@ -10,7 +10,7 @@ from typing import get_origin
 import msgspec
 import pytest
 
-from kube import Cluster, ConfigurationError, Etcd3Config, KubeletConfig, TracingOptions, types
+from kube import Cluster, ConfigurationError, Etcd3Config, KubeletConfig, TracingOptions
 from kube.api.types.core_v1 import Pod, Taint
 from kube.apimachinery import serializer
 from kube.base.arguments import list_union_members
@@ -19,11 +19,7 @@ from kube.kubelet.node.eviction import SignalObservation, find_starved_resources
 from kube.simulation import NodeGroup
 
 SIGNATURES = Path(__file__).parents[1] / "docs/public_signatures.txt"
-TARGET = types.WebhookTarget(url="https://127.0.0.1")
 REQUIRED = {
-    "AuditLogOptions": {"path": "-"},
-    "AuditOptions": {"policy": types.AuditPolicy()},
-    "AuditWebhookOptions": {"target": TARGET},
     "Backoff": {"initial": 1, "cap": 2},
     "Etcd3Config": {"endpoints": ("127.0.0.1:1",)},
     "Exponential": {"mean": 1},
@@ -37,19 +33,16 @@ REQUIRED = {
     "Phase": {"value": 1},
     "PrinterColumn": {"name": "a", "json_path": ".a"},
     "RequestHeader": {"client_ca": b""},
-    "ReviewWebhook": {"target": TARGET},
     "RuntimeHandler": {"name": "a"},
     "Uniform": {"low": 1, "high": 2},
     "Watch": {"kind": Pod},
-    "WebhookAuthorization": {"webhook": types.ReviewWebhook(target=TARGET)},
     "Weighted": {"weights": {1: 1}},
 }
 NOT_SETTINGS = {
     "base classes": "CustomResource Distribution Model",
-    "parsed from files": """AuditPolicy AuthenticationConfiguration Connection Kubeconfig LoadedScenario
-        SchedulerConfiguration WebhookTarget""",
+    "parsed from files": "Connection Kubeconfig SchedulerConfiguration",
     "checked by the call that takes them": "Compare DeleteRange Patch Put Range Result Status Txn",
-    "results and messages": """ActivateController AutoscalerAtMaximum Availability AvailabilityGap BenchmarkResult
+    "results and messages": """AutoscalerAtMaximum Availability AvailabilityGap BenchmarkResult
         BenchmarkRow Cause ControlPlaneLoss CycleState DeleteRangeResult Difference DifferenceKey DrainImpact
         Environment Event ExpectationResult Explanation Finding GapCause KeyValue LeaseGrant LeaseStatus LedgerEntry
         Load LoggedRequest NodeExplanation NodeRow ObjectList OptimisticResult Outage Outcome PodAnswer PodInfo
