@@ -48,7 +48,13 @@ def add_options(parser: Parser) -> None:
         help="give `kube up` the same kind of etcd as Kubernetes, and count its time and memory on both sides",
     )
     parser.option("--rounds", 5, "how many times each side is started and measured")
-    parser.option("--rows", list(PHASES), "what to measure", choices=PHASES, metavar="ROW")
+    parser.option(
+        "--rows",
+        list(PHASES),
+        "what to measure; the row protocols compares HTTP/2 with HTTP/1.1",
+        choices=(*PHASES, "protocols"),
+        metavar="ROW",
+    )
     parser.option("--watchers", 1000, "number of watchers")
     parser.option("--patches", 100, "number of single writes that the watchers receive")
     parser.option("--burst", 100, "pods created on 8 connections during the watches")

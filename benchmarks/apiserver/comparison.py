@@ -6,10 +6,12 @@ from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from benchmarks.apiserver import custom
+from benchmarks.apiserver.protocols import compare_protocols
 from benchmarks.apiserver.recording import Watcher, Watchers, whole_list
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
@@ -78,6 +80,17 @@ def _in_new_namespace(target: Target, name: str) -> Target:
 def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measured]:
     """Runs every measurement except startup."""
     target.create_namespace()
+    if "protocols" in options.rows and target.pids:
+        for work, seconds, ratio in compare_protocols(
+            target, kubeconfig, options, partial(wait_until_idle, target)
+        ):
+            for protocol, each in seconds.items():
+                note = (
+                    f"{work} took {ratio:.2f} times the processor time of HTTP/1.1"
+                    if protocol == "HTTP/2"
+                    else ""
+                )
+                yield Measured(f"processor time: {work}, {protocol}", each * 1e6, "us", note=note)
     if {"watchers", "burst"} & set(options.rows):
         yield from _watches(_in_new_namespace(target, "watches"), options)
     if {"create", "get", "list", "informer"} & set(options.rows):

@@ -77,6 +77,7 @@ from kube.apiserver.options import ServerOptions, options_to_flags
 from kube.apiserver.outgoing import OutboundClients
 from kube.apiserver.pki import (
     FRONT_PROXY,
+    OWN_CERTIFICATE_NAME,
     AutoRenewingKeyPair,
     CertificateAuthority,
     KeyPair,
@@ -102,6 +103,8 @@ from kube.store.errors import StoreError
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
+    import ssl
+
     from kube.api.openapi import documents as openapi_documents
     from kube.apiserver import audited_backend, resource_metrics, traces
     from kube.apiserver.aggregator import host_metrics
@@ -573,23 +576,33 @@ class ApiServerInstance:
         chain = self._create_filter_chain()
         names = (options.host, advertised_address(options.host), *options.cert_sans)
         given = options.serving_certificate
+        if given is not None:
+            names += (OWN_CERTIFICATE_NAME,)
         current = AutoRenewingKeyPair(
             lambda now: self.authority.issue_server_cert(now, names, self._service_ip), self._host_now
         )
-        pair = current() if given is None else KeyPair(*given)
-        proxies = options.authentication.request_header
-        context = tls.create_server_context(
-            pair, self._client_authorities + (proxies.client_ca if proxies else b"")
+        pair = current()
+        context = self._create_tls_context(pair)
+        if given is not None:
+            tls.add_given_certificate(context, self._create_tls_context(KeyPair(*given)), given[0])
+        self._tasks.start(
+            tls.reload_renewed_certificate(context, pair, current, get_non_jumping_clock(self._clock)),
+            name="certificate",
         )
+        max_streams = options.tuning.http2_max_streams_per_connection
+        return server.Server(
+            chain.handle, host=options.host, port=options.port, tls=context, max_streams=max_streams
+        )
+
+    def _create_tls_context(self, pair: KeyPair) -> "ssl.SSLContext":
+        authentication, http2 = self.options.authentication, not self.options.tuning.disable_http2_serving
+        proxies = authentication.request_header
+        client_cas = self._client_authorities + (proxies.client_ca if proxies else b"")
+        context = tls.create_server_context(pair, client_cas, http2=http2)
         # A user's CA may have intermediate CAs, and only the TLS handshake checks their dates.
-        if not options.authentication.client_ca and not proxies:
+        if not authentication.client_ca and not proxies:
             tls.skip_client_cert_date_check(context)
-        if given is None:
-            self._tasks.start(
-                tls.reload_renewed_certificate(context, pair, current, get_non_jumping_clock(self._clock)),
-                name="certificate",
-            )
-        return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
+        return context
 
     def _create_openapi_handler(self) -> "openapi.OpenAPIHandler":
         documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features)

@@ -37,11 +37,20 @@ class Tuning(Struct, frozen=True, kw_only=True):
     """Regular expressions for the origins of the web pages that may call the API, such as ``//localhost(:|$)``."""
     strict_transport_security_directives: tuple[str, ...] = ()
     """The directives of the header Strict-Transport-Security, such as ``max-age=60``. By default it is not sent."""
+    disable_http2_serving: bool = False
+    """Whether the server speaks only HTTP/1.1."""
+    http2_max_streams_per_connection: int = 0
+    """The limit on concurrent requests and watches of one HTTP/2 connection, or 0 for the default of 1,000."""
 
     def __post_init__(self) -> None:
         convert_duration_fields(self, "min_request_timeout", "request_timeout", whole=("event_ttl",))
         check_fields(self)
-        for name in ("max_requests_inflight", "max_mutating_requests_inflight", "event_ttl"):
+        for name in (
+            "max_requests_inflight",
+            "max_mutating_requests_inflight",
+            "event_ttl",
+            "http2_max_streams_per_connection",
+        ):
             if getattr(self, name) < 0:
                 raise ValueError(f"--{name.replace('_', '-')} can not be negative value")
         if self.event_ttl >= 1 << 32:

@@ -38,6 +38,7 @@ from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import (
     CLUSTER_CA_NAME,
     FRONT_PROXY,
+    OWN_CERTIFICATE_NAME,
     AutoRenewingKeyPair,
     CertificateAuthority,
     generate_token_signing_key,
@@ -355,4 +356,5 @@ class ClusterApiServer:
             ca=self.authority.certificate,
             client_certificate=pair.certificate,
             client_key=pair.key,
+            server_name="" if self._config.serving_certificate is None else OWN_CERTIFICATE_NAME,
         )

@@ -10,7 +10,8 @@ from typing import Any
 from unittest.mock import patch
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.http.connection import Connection, SharedHttpServerState
+from kube.apiserver.http.connection import Http1Connection
+from kube.apiserver.http.responder import SharedHttpServerState
 from kube.base.clock import LoopClock
 from kube.base.concurrency.backpressure import BACKPRESSURE
 from kube.base.concurrency.tasks import TaskOwner
@@ -40,7 +41,7 @@ class Wire(asyncio.Transport):
         self._token = token
         self._status: asyncio.Future[int] | None = None
         self.received: list[bytes] = []
-        self.connection = Connection(shared, asyncio.get_running_loop())
+        self.connection = Http1Connection(shared, asyncio.get_running_loop())
         self.connection.connection_made(self)
 
     def send(

@@ -45,7 +45,11 @@ TESTED_IN = {
         *("scenario-files: time,duration", "scenarios: adopt:", "simulated-nodes: owner:"),
         *("simulation-model: DeviceClass", "store: aesgcm", "commands: duration:"),
     ],
-    "docs/test_watching.py": ["watching: function watch"],
+    "docs/test_watching.py": [
+        "watching: function watch",
+        "watching: async function* events",
+        "watching: mkcert",
+    ],
     "integration/shared_store/test_lost_machine.py": [
         "store: --force",
         "store: pvc/",

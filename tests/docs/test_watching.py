@@ -8,13 +8,19 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from base64 import b64encode
+from contextlib import AsyncExitStack
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from kube import Cluster, write_kubeconfig
+from kube import Client, Cluster, write_kubeconfig
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.testing import serving_certificate
 from tests.dashboard.browser import chromium, programs
 from tests.docs.test_documents import blocks, commands, save_files
 from tests.e2e.harness import REPOSITORY, missing
@@ -25,8 +31,8 @@ BLOCKS = list(blocks(REPOSITORY / "docs/start/watching.md"))
 END = "-- end of a command --\n"
 
 
-def code(language):
-    return next(block.text for block in BLOCKS if block.language == language)
+def code(language, start=""):
+    return next(block.text for block in BLOCKS if block.language == language and block.text.startswith(start))
 
 
 def web(name):
@@ -89,10 +95,53 @@ async def test_the_browser_gets_a_streaming_list_and_resumes(cluster, tmp_path):
         async with chromium(Path(profile), "--ignore-certificate-errors") as browser:
             await browser.open(f"{cluster.url}/version")
             await browser.run(
-                code("js") + start, token, "/api/v1/configmaps?labelSelector=app=web&timeoutSeconds=1"
+                code("js", "function watch") + start,
+                token,
+                "/api/v1/configmaps?labelSelector=app=web&timeoutSeconds=1",
             )
             await browser.until("seen.length && ends")
             await cluster.client.create(web("blue"))
             await cluster.client.delete(ConfigMap, "red")
             seen = await browser.until("seen.length >= 3 && seen")
     assert seen == ["ADDED red", "ADDED blue", "DELETED red"]
+
+
+async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trusts(tmp_path):
+    if programs() is None:
+        missing("chromium", "Chromium and chromedriver are not installed")
+    pair = serving_certificate()
+    (tmp_path / "localhost.pem").write_text(pair.certificate)
+    (tmp_path / "localhost-key.pem").write_text(pair.key)
+    key = x509.load_pem_x509_certificate(pair.certificate.encode()).public_key()
+    trusted = b64encode(sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest())
+    (tmp_path / "tokens").write_text("secret,admin,1,system:masters")
+    (command,) = re.findall(r"kube (up --tls-.*)", code("sh", "mkcert"))
+    flags = "--port=0", "--nodes=0", "--kubeconfig=config", "--token-auth-file=tokens"
+    up = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "kube", *command.split(), *flags, cwd=tmp_path, stdout=subprocess.PIPE
+    )
+    start = """
+        window.seen = 0;
+        for (let number = 0; number < 200; number++)
+            (async () => {
+                for await (const event of events("secret", "/api/v1/namespaces/default/configmaps?watch=true"))
+                    seen += event.object.metadata.name === "red";
+            })();
+    """
+    try:
+        while b"is ready" not in (line := await up.stdout.readline()):
+            assert line
+        async with AsyncExitStack() as stack:
+            client = await stack.enter_async_context(Client.from_kubeconfig(tmp_path / "config"))
+            profile = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+            flag = f"--ignore-certificate-errors-spki-list={trusted.decode()}"
+            browser = await stack.enter_async_context(chromium(profile, flag))
+            port = re.search(r"127.0.0.1:(\d+)", (tmp_path / "config").read_text())[1]
+            await browser.open(f"https://localhost:{port}/version")
+            await browser.run(code("js", "async function* events") + start)
+            await client.create(web("red"))
+            await browser.until("seen === 200")
+            assert await browser.run('return fetch("/version").then((response) => response.status)') == 200
+    finally:
+        up.terminate()
+        await up.communicate()

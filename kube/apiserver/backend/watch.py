@@ -18,6 +18,8 @@ class OpenWatch(Struct, kw_only=True):
     user_agent: str
     addresses: tuple[tuple[str, int], ...]
     """The server's and the client's end of the TCP connection. An in-process watch has none."""
+    measure_unread: Callable[[], tuple[int, int]] | None = None
+    """Set for a stream of HTTP/2, whose client may buffer what its program has not read."""
     resource: Resource
     namespace: str
     name: str

@@ -280,6 +280,7 @@ class AccessFilters:
     ) -> None:
         self._authenticator = authenticator
         self._authorizer = authorizer
+        self._limits_anonymous = "UnauthenticatedHTTP2DOSMitigation" in features
         self._impersonator = Impersonator(authorizer, features)
         self._metrics = metrics
 
@@ -295,9 +296,12 @@ class AccessFilters:
         try:
             user = await self._authenticator.authenticate(credentials)
         except ApiError:
+            request.is_last = self._limits_anonymous
             self._metrics.record_authn_failure(credentials, began)
             raise
         request.is_authenticated = True
+        if user.username == ANONYMOUS:
+            request.is_last = self._limits_anonymous
         self._metrics.record_authn_success(user.username, began)
         if authorization:
             credentials.warn_if_token_ignored()

@@ -29,6 +29,8 @@ class RequestTelemetry(Struct):
     """The whole User-Agent header. It is set only for watches."""
     addresses: tuple[tuple[str, int], ...] = ()
     """The server's and the client's end of the TCP connection. They are set only for watches."""
+    measure_unread: Callable[[], tuple[int, int]] | None = None
+    """See ``HttpRequest``. It is set only for watches."""
     is_logged: bool = False
     """Whether the request has reached the backend, which adds it to the request log."""
     deadline: float | None = None

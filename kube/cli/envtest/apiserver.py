@@ -35,6 +35,7 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
     "enable-priority-and-fairness": {"default": True, "type": bool, "help": "If false, requests beyond the next two limits get 429 immediately."},
     "max-requests-inflight": {"default": 400, "help": "The limit of concurrent reads."},
     "max-mutating-requests-inflight": {"default": 200, "help": "The limit of concurrent writes."},
+    "http2-max-streams-per-connection": {"default": 0, "help": "The limit of concurrent requests on one HTTP/2 connection, or 0 for 1,000."},
     "request-timeout": {"default": "1m", "type": DURATION, "help": "The time limit of a request."},
     "min-request-timeout": {"default": 1800, "help": "The minimum duration in seconds of a watch without timeoutSeconds."},
     "event-ttl": {"default": "1h", "type": DURATION, "help": "How long Events are kept."},

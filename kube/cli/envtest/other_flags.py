@@ -35,7 +35,7 @@ _IGNORED_FLAGS_BY_REASON: Final = {
     "one worker deletes a collection": "delete-collection-workers=1",
     "Services are always reached at their endpoints": "enable-aggregator-routing=true",
     "the redirects of extension servers are passed on": "aggregator-reject-forwarding-redirect=false",
-    "the server speaks only HTTP/1.1": "disable-http2-serving=true http2-max-streams-per-connection=0 goaway-chance=0.0",
+    "there is no other server for a client to move to": "goaway-chance=0.0",
     "the port is always opened with SO_REUSEADDR alone": "permit-address-sharing=true permit-port-sharing=false",
     "the server stops immediately": """shutdown-delay-duration=0s shutdown-send-retry-after=false
         shutdown-watch-termination-grace-period=0s""",

@@ -62,11 +62,13 @@ def auth_settings_from_flags(flags: Flags, given: frozenset[str]) -> dict[str, A
         )
     if flags["token-auth-file"] is not None:
         found["tokens"] = _load_token_file(flags["token-auth-file"])
-    if flags["cors-allowed-origins"]:
-        try:
-            found["tuning"] = Tuning(cors_allowed_origins=split_comma_list(flags["cors-allowed-origins"]))
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
+    try:
+        found["tuning"] = Tuning(
+            cors_allowed_origins=split_comma_list(flags["cors-allowed-origins"]),
+            disable_http2_serving=flags["disable-http2-serving"],
+        )
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
     return found
 
 

@@ -42,6 +42,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
     "authorization-webhook-cache-authorized-ttl": {"default": "5m", "show_default": True, "type": DURATION, "help": "How long allow decisions are cached."},
     "authorization-webhook-cache-unauthorized-ttl": {"default": "30s", "show_default": True, "type": DURATION, "help": "How long deny decisions are cached."},
     "cors-allowed-origins": {"default": "", "help": "The origins of web pages that may call the API: regular expressions such as '//localhost(:|$)', separated by commas.  [default: none]"},
+    "disable-http2-serving": {"default": False, "type": bool, "is_flag": False, "flag_value": "true", "help": "Speak only HTTP/1.1."},
     "audit-policy-file": {"type": _FILE, "help": "An audit policy, which chooses the requests for the audit log."},
     "audit-log-path": {"help": "The file of the audit log, - for standard output."},
     "audit-log-maxsize": {"default": 100, "show_default": True, "type": click.IntRange(min=0), "help": "The size in MB at which the audit log is rotated."},

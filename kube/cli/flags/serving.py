@@ -12,11 +12,11 @@ import click
 from kube.actors.component_api import ComponentHttpsServer
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.endpoints.health import Check
-from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
 from kube.cli.errors import CommandError
+from kube.cli.flags.key_pair import load_key_pair
 from kube.cli.flags.options import SERVER
 from kube.client.interface import Transport
 from kube.client.kubeconfig.connection import Connection
@@ -55,7 +55,7 @@ def make_serving_options_decorator(usual_port: int) -> Callable[[Callable[..., N
             **arguments: Any,
         ) -> None:
             if secure_port != 0:
-                pair = _load_key_pair(tls_cert_file, tls_private_key_file)
+                pair = load_key_pair(tls_cert_file, tls_private_key_file)
                 serve = partial(
                     _start_metrics_server,
                     pair=pair,
@@ -72,20 +72,6 @@ def make_serving_options_decorator(usual_port: int) -> Callable[[Callable[..., N
         return found
 
     return decorate
-
-
-def _load_key_pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
-    """Loads the server's TLS certificate and key, if given. Raises CommandError or click.UsageError."""
-    if certificate is None and key is None:
-        return None
-    if certificate is None or key is None:
-        raise click.UsageError("--tls-cert-file and --tls-private-key-file must be given together")
-    try:
-        pair = KeyPair(certificate.read_bytes(), key.read_bytes())
-        create_server_context(pair, b"")
-    except (OSError, ValueError) as error:
-        raise CommandError(f"--tls-cert-file {certificate}: {error}") from None
-    return pair
 
 
 async def _start_metrics_server(

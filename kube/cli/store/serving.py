@@ -9,8 +9,8 @@ from typing import Any, Final, NamedTuple
 from kube.apimachinery.netip import join_host_port
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
+from kube.base.wire.http2.limits import Http2Limits
 from kube.cli.errors import CommandError
-from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.server.auto_compaction import compact_periodically, run_revision_compaction_loop
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles

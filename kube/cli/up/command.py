@@ -55,7 +55,8 @@ GROUPS: Final = {
     "Authentication": ("--anonymous-auth", "--client-ca-file", "--token-auth-file", "--authentication-*"),
     "OpenID Connect": ("--oidc-*",),
     "Service accounts": ("--service-account-*", "--api-audiences"),
-    "Authorization": ("--authorization-*", "--cors-allowed-origins"),
+    "Authorization": ("--authorization-*",),
+    "Browsers and HTTP": ("--tls-*", "--cors-allowed-origins", "--disable-http2-serving"),
     "Audit log": ("--audit-*",),
     "Tracing": ("--tracing-*",),
     "Output": ("*",),
@@ -235,6 +236,14 @@ GROUPS: Final = {
     default="",
     help="The admission plugins to leave out, separated by commas.",
 )
+@click.option(
+    "--tls-cert-file",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    help="A certificate that browsers trust, such as one of mkcert. Clients that connect by its names get it.",
+)
+@click.option(
+    "--tls-private-key-file", type=click.Path(path_type=Path, dir_okay=False, exists=True), help="Its key."
+)
 @add_tracing_cli_options
 @add_leader_election_options
 @add_access_options
@@ -307,6 +316,8 @@ def up(  # noqa: PLR0917  # click passes the options as keyword arguments
         settings["etcd_listen"] = ("127.0.0.1", etcd_port)
     flags = {name: others.pop(name) for name in tuple(others) if is_access_option(name)}
     settings |= access_settings_from_flags(flags)
+    if any(key_files := (others.pop("tls_cert_file"), others.pop("tls_private_key_file"))):
+        settings["serving_certificate"] = _read_serving_certificate(*key_files)
     settings["tracing"] = load_tracing_options(
         others.pop("tracing_config_file"), others.pop("tracing_endpoint")
     )
@@ -440,6 +451,13 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
     source = click.get_current_context().get_parameter_source
     defaults = {name for name in snapshot.settings if source(name) is ParameterSource.DEFAULT}
     return {name: value for name, value in settings.items() if name not in defaults} | {"snapshot": snapshot}
+
+
+def _read_serving_certificate(certificate: Path | None, key: Path | None) -> tuple[bytes, bytes] | None:
+    from kube.cli.flags.key_pair import load_key_pair  # noqa: PLC0415  # lazy import: few clusters need it
+
+    pair = load_key_pair(certificate, key)
+    return None if pair is None else (pair.certificate, pair.key)
 
 
 def _read_encryption_config(file: Path) -> bytes:

@@ -191,6 +191,7 @@ def build_kubeconfig(
     token: str = "",
     user: str = "",
     namespace: str = "",
+    server_name: str = "",
 ) -> Kubeconfig:
     """Builds a kubeconfig with one cluster, one user (by default ``NAME-admin``) and the current context ``NAME``."""
     user = user or f"{name}-admin"
@@ -202,6 +203,8 @@ def build_kubeconfig(
         credentials["token"] = token
     context = {"cluster": name, "user": user} | ({"namespace": namespace} if namespace else {})
     cluster = {"server": server, "certificate-authority-data": _encode_base64(ca)}
+    if server_name:
+        cluster["tls-server-name"] = server_name
     return Kubeconfig({name: cluster}, {user: credentials}, {name: context}, name)
 
 

@@ -159,7 +159,11 @@ def check_watches(watches: Mapping[int, OpenWatch], waits: WaitTracker, ledger: 
     entry.record("healthy", "no event is known to stay unread")
     # A browser freezes the tabs that are in the background.
     judged = {number: each for number, each in watches.items() if each.user_agent != "dashboard"}
-    sockets = {number: SocketBacklog(*each.addresses) for number, each in judged.items() if each.addresses}
+    sockets = {
+        number: SocketBacklog(each.addresses[0], each.addresses[1], each.measure_unread)
+        for number, each in judged.items()
+        if each.addresses
+    }
     sample_backlogs(sockets.values())
     for number, watch in judged.items():
         client = watch.user_agent or watch.user.username

@@ -6,7 +6,7 @@ It uses sock_diag(7), which needs no privileges. The layouts are those of linux/
 import socket
 import struct
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -38,11 +38,26 @@ class _ByteCounts(NamedTuple):
 
 
 class SocketBacklog:
-    """The bytes that wait for one client in this machine's kernel."""
+    """The bytes that wait for one client in this machine's kernel, or in the client's buffer for an HTTP/2 stream."""
 
-    __slots__ = ("_end", "client_id", "family", "is_behind", "server_id", "server_port", "unread")
+    __slots__ = (
+        "_end",
+        "client_id",
+        "family",
+        "is_behind",
+        "measure_stream",
+        "server_id",
+        "server_port",
+        "unread",
+    )
 
-    def __init__(self, server: tuple[str, int], client: tuple[str, int]) -> None:
+    def __init__(
+        self,
+        server: tuple[str, int],
+        client: tuple[str, int],
+        measure_stream: Callable[[], tuple[int, int]] | None = None,
+    ) -> None:
+        self.measure_stream = measure_stream
         hosts = [host.partition("%")[0].removeprefix("::ffff:") for host, _ in (server, client)]
         self.family = int(socket.AF_INET6 if ":" in hosts[0] else socket.AF_INET)
         server_host, client_host = (socket.inet_pton(self.family, host) for host in hosts)
@@ -67,6 +82,18 @@ class SocketBacklog:
 
 
 def sample_backlogs(backlogs: Collection[SocketBacklog]) -> None:
+    sockets = []
+    for backlog in backlogs:
+        start, size = (0, 0) if backlog.measure_stream is None else backlog.measure_stream()
+        if size:
+            backlog.record_sample(start, size)
+        else:
+            backlog.unread, backlog.is_behind = 0, False
+            sockets.append(backlog)
+    _sample_sockets(sockets)
+
+
+def _sample_sockets(backlogs: Collection[SocketBacklog]) -> None:
     """Does nothing on other systems, or in a sandbox that denies sock_diag."""
     if sys.platform == "linux" and backlogs:
         # The kernel responds within each call, so there is never a reason to wait.

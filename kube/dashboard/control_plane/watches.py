@@ -123,7 +123,11 @@ class WatchSampler:
 
 
 def _create_activity(number: int, watch: OpenWatch) -> _Activity:
-    backlog = SocketBacklog(*watch.addresses) if watch.addresses else None
+    backlog = (
+        SocketBacklog(watch.addresses[0], watch.addresses[1], watch.measure_unread)
+        if watch.addresses
+        else None
+    )
     return _Activity(number, _classify_receiver(watch), backlog)
 
 

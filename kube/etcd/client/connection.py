@@ -12,9 +12,9 @@ from urllib.parse import unquote
 
 from kube.base.process.forks import close_in_forks
 from kube.base.unpatched import asyncio
+from kube.base.wire.http2 import frames, hpack
+from kube.base.wire.http2.frames import ConnectionFault, ErrorCode, Setting
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
-from kube.etcd.http2 import frames, hpack
-from kube.etcd.http2.frames import ConnectionFault, ErrorCode, Setting
 
 STREAM_WINDOW: Final = 2 << 20
 """A member sends at most this many bytes beyond a call's first unread message."""

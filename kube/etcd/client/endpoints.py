@@ -11,11 +11,11 @@ from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.paths import expand_path
 from kube.base.unpatched import asyncio
 from kube.base.wire import pem
+from kube.base.wire.http2 import hpack
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.connection import GrpcConnection
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError, UnreachableError
 from kube.etcd.client.resolver import Resolver
-from kube.etcd.http2 import hpack
 from kube.store.errors import StoppedError
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)

@@ -16,10 +16,10 @@ from msgspec import Struct
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.etcd.http2.connection import Connection
-from kube.etcd.http2.frames import ErrorCode
-from kube.etcd.http2.hpack import Headers, encode
-from kube.etcd.http2.stream import Stream
+from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.frames import ErrorCode
+from kube.base.wire.http2.hpack import Headers, encode
+from kube.base.wire.http2.stream import Stream
 from kube.etcd.server.page_call import MonitoringRequestHandler
 from kube.etcd.server.page_router import HttpEndpointRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status

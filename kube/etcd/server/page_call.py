@@ -1,10 +1,10 @@
 """Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS is on."""
 
 from kube.base.unpatched import asyncio
-from kube.etcd.http2.connection import Connection
-from kube.etcd.http2.frames import ErrorCode
-from kube.etcd.http2.hpack import encode
-from kube.etcd.http2.stream import Stream
+from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.frames import ErrorCode
+from kube.base.wire.http2.hpack import encode
+from kube.base.wire.http2.stream import Stream
 from kube.etcd.server.page_router import HttpEndpointRouter
 
 

@@ -9,11 +9,11 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from kube.base.unpatched import asyncio
+from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.frames import PREFACE
+from kube.base.wire.http2.limits import Http2Limits
 from kube.base.wire.pages import SingleRequestHTTPProtocol
 from kube.base.wire.transports import close_transport
-from kube.etcd.http2.connection import Connection
-from kube.etcd.http2.frames import PREFACE
-from kube.etcd.http2.limits import Http2Limits
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.page_router import HttpEndpointRouter
 

@@ -17,7 +17,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
-from kube.etcd.http2.limits import Http2Limits
+from kube.base.wire.http2.limits import Http2Limits
 from kube.etcd.server.auth_service import AuthService
 from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.cluster_service import ClusterService

@@ -1,7 +1,8 @@
-"""An API server behind real HTTP on a free port of the loopback interface, and a client."""
+"""An API server behind real HTTP on a free port of the loopback interface, and a client. Tests run on both protocols."""
 
 import json
 from collections.abc import AsyncIterator
+from contextlib import nullcontext
 from dataclasses import dataclass
 
 import aiohttp
@@ -37,6 +38,8 @@ from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.flowcontrol.controller import FlowController
+from kube.apiserver.http.tls import create_server_context
+from kube.apiserver.pki import CertificateAuthority
 from kube.apiserver.server import Server as HttpServer
 from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.cause import CauseFactory
@@ -44,6 +47,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.metrics import Metrics
+from tests.apiserver.http2 import PROTOCOLS, bridge
 from tests.counts import restoring_counts
 
 FLOWS = "flowcontrol.apiserver.k8s.io"
@@ -100,8 +104,8 @@ class Api:
         return reply.json
 
 
-@pytest.fixture
-async def api(server, admission) -> AsyncIterator[Api]:
+@pytest.fixture(params=PROTOCOLS)
+async def api(server, admission, request) -> AsyncIterator[Api]:
     clock, chance = SystemClock(), SeededRandom(1)
     server.install("configmaps")
     pods = CachedObjectReader(server.install("pods"))
@@ -164,9 +168,17 @@ async def api(server, admission) -> AsyncIterator[Api]:
     front = FilterChain(
         filters, router.dispatch, stopwatch=access.stopwatch, rng=chance, causes=CauseFactory("h")
     )
-    http = HttpServer(front.handle, tls=None)
+    tls = None
+    if request.param == "h2":
+        pair = CertificateAuthority.create(chance).issue_server_cert(clock.now())
+        tls = create_server_context(pair, b"", http2=True)
+    http = HttpServer(front.handle, tls=tls)
     await http.start()
-    async with restoring_counts(), aiohttp.ClientSession() as session:
-        yield Api(session, http.url, backend, policy, health, http, server)
+    async with (
+        restoring_counts(),
+        nullcontext(http.port) if tls is None else bridge(http.port) as port,
+        aiohttp.ClientSession() as session,
+    ):
+        yield Api(session, f"http://127.0.0.1:{port}", backend, policy, health, http, server)
     await http.stop()
     await backend.aclose()

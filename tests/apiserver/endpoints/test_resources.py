@@ -137,6 +137,7 @@ async def test_a_selector_may_be_long(api):
     assert [item["metadata"]["name"] for item in reply.json["items"]] == ["a"]
 
 
+@pytest.mark.parametrize("api", ["http/1.1"], indirect=True)  # HTTP/2 has no request line
 async def test_a_request_line_without_end_is_431(api):
     reply = await api.get(f"{CONFIG_MAPS}?{'a' * 1_100_000}")
     assert (reply.status, reply.text) == (431, "431 Request Header Fields Too Large")

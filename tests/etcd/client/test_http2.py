@@ -8,12 +8,12 @@ import h2.events
 import pytest
 from h2.settings import SettingCodes
 
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.frames import ErrorCode
 from kube.etcd.client import connection
 from kube.etcd.client.connection import STREAM_WINDOW, GrpcConnection
 from kube.etcd.client.endpoints import Endpoint
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
-from kube.etcd.http2 import frames
-from kube.etcd.http2.frames import ErrorCode
 from kube.simulation.loop import run
 from tests.work import count_calls
 

@@ -9,10 +9,10 @@ import tracemalloc
 import pytest
 
 from kube.base.concurrency.tasks import TaskOwner
-from kube.etcd.http2 import frames
-from kube.etcd.http2.connection import Connection
-from kube.etcd.http2.hpack import encode
-from kube.etcd.http2.limits import Http2Limits
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.hpack import encode
+from kube.base.wire.http2.limits import Http2Limits
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
 

@@ -14,8 +14,8 @@ import pytest
 from kube import open_store
 from kube.base import acceptor
 from kube.base.clock import SystemClock
-from kube.etcd.http2 import frames
-from kube.etcd.http2.hpack import encode
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.hpack import encode
 from kube.etcd.protobuf import messages
 from kube.etcd.server import server
 from kube.etcd.server.maintenance_service import SERVER_VERSION
@@ -292,7 +292,7 @@ async def test_memory_for_a_client_that_never_reads_is_bounded(serving: Serving)
     await serving.store.put(b"k", b"v" * 1_000_000)
     host, port = serving.endpoint.split(":")
     reader, writer = await asyncio.open_connection(host, int(port), limit=1024)
-    from kube.etcd.http2.hpack import encode
+    from kube.base.wire.http2.hpack import encode
 
     head = encode(
         [

@@ -6,8 +6,8 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from kube.etcd.http2 import frames
-from kube.etcd.http2.hpack import encode
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.hpack import encode
 from kube.etcd.protobuf import messages
 from kube.etcd.server import calls, watch_service
 from kube.etcd.server.watch_service import (

@@ -3,12 +3,12 @@
 import struct
 from typing import Any
 
-from kube.etcd.http2 import frames
-from kube.etcd.http2.connection import Connection
-from kube.etcd.http2.frames import ErrorCode
-from kube.etcd.http2.hpack import Headers, encode
-from kube.etcd.http2.limits import Http2Limits
-from kube.etcd.http2.stream import Stream
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.frames import ErrorCode
+from kube.base.wire.http2.hpack import Headers, encode
+from kube.base.wire.http2.limits import Http2Limits
+from kube.base.wire.http2.stream import Stream
 
 REQUEST = encode([(b":method", b"POST"), (b":path", b"/x"), (b":scheme", b"http")])
 HEAD = encode([(b":status", b"200")])

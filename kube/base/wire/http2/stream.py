@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Protocol
 
-from kube.etcd.http2.frames import ErrorCode
+from kube.base.wire.http2.frames import ErrorCode
 
 
 class StreamReceiver(Protocol):
@@ -26,11 +26,13 @@ class StreamReceiver(Protocol):
 
 class Stream:
     """An HTTP/2 stream. ``queued`` is the number of bytes waiting to be sent. ``trailers`` are sent once the
-    queue is empty, and end the stream.
+    queue is empty, and end the stream. If they are empty, a DATA frame ends it.
     """
 
     __slots__ = (
+        "acknowledged",
         "ended",
+        "has_response",
         "id",
         "offset",
         "queue",
@@ -51,6 +53,9 @@ class Stream:
         """The number of received bytes that have been processed, but not yet credited back to the peer with a
         WINDOW_UPDATE frame.
         """
+        self.acknowledged = 0
+        """The number of sent bytes that the peer has credited back."""
+        self.has_response = False
         self.receiver: StreamReceiver | None = None
         self.remote_closed = False
         self.ended = False

@@ -5,9 +5,9 @@ import struct
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.http2 import frames
-from kube.etcd.http2.frames import Setting
-from tests.etcd.http2.client import END, HEAD, TAIL, Peer, sent, setting, window
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.frames import Setting
+from tests.base.wire.http2.client import END, HEAD, TAIL, Peer, sent, setting, window
 
 
 def test_a_response_waits_for_the_windows() -> None:

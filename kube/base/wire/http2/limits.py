@@ -5,11 +5,11 @@ from msgspec import Struct
 
 class Http2Limits(Struct, frozen=True, kw_only=True):
     """The limits imposed on a peer. Windows and ``max_header_list`` are in bytes. ``min_ping_interval`` is in
-    seconds (etcd's --grpc-keepalive-min-time).
+    seconds (etcd's --grpc-keepalive-min-time). With None, only a flood of pings ends the connection.
     """
 
     max_concurrent_streams: int = 10_000
     stream_window: int = 262_144
     connection_window: int = 4_194_304
     max_header_list: int = 65_536
-    min_ping_interval: float = 5.0
+    min_ping_interval: float | None = 5.0

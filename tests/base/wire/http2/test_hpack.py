@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.http2 import hpack
+from kube.base.wire.http2 import hpack
 
 FIELDS = st.lists(
     st.tuples(

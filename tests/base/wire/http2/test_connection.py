@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.etcd.http2 import frames
-from kube.etcd.http2.frames import ErrorCode, Setting
-from kube.etcd.http2.hpack import encode
-from tests.etcd.http2.client import END, HEAD, REQUEST, TAIL, Peer, setting, window
+from kube.base.wire.http2 import frames
+from kube.base.wire.http2.frames import ErrorCode, Setting
+from kube.base.wire.http2.hpack import encode
+from tests.base.wire.http2.client import END, HEAD, REQUEST, TAIL, Peer, setting, window
 
 # ---- the start of a connection
 
@@ -190,6 +190,7 @@ def test_more_streams_than_allowed_are_refused() -> None:
 def test_memory_for_refused_streams_is_bounded() -> None:
     peer = Peer(max_concurrent_streams=1)
     for stream in range(1, 5_001, 2):
+        peer.now += 1  # at once, they would be a flood
         peer.send(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream, REQUEST))
     assert len(peer.resets()) == 2_499
     assert len(peer.connection._ended_early) < 1_000

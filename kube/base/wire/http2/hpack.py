@@ -4,7 +4,7 @@ The encoder does not use the dynamic table, because the server's headers rarely 
 once. The decoder caches decoded header blocks until its dynamic table changes, because clients mostly repeat
 their headers.
 
-The ``hpack`` library supplies only the static table and Huffman decoding. Its own decoder is four times
+The ``hpack`` library supplies only the static table and the Huffman code. Its own decoder is four times
 slower than this one.
 """
 
@@ -12,11 +12,10 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final, TypeAlias
 
-from hpack import HPACKDecodingError
-from hpack.huffman_table import decode_huffman
+from hpack.huffman_table import HUFFMAN_COMPLETE, HUFFMAN_EMIT_SYMBOL, HUFFMAN_FAIL, HUFFMAN_TABLE
 from hpack.table import HeaderTable
 
-from kube.base.cache import LruCache, memoize
+from kube.base.cache import LruCache
 
 Header: TypeAlias = tuple[bytes, bytes]
 Headers: TypeAlias = tuple[Header, ...]
@@ -31,7 +30,7 @@ never changes.
 ENTRY_OVERHEAD: Final = 32
 _DECODED_BLOCK_CACHE_SIZE: Final = 256
 """The number of decoded header blocks to cache."""
-_decode_huffman: Final = memoize(1024)(decode_huffman)
+_MAX_CACHED_BLOCK_BYTES: Final = 2048
 
 
 class HpackError(ValueError):
@@ -60,19 +59,24 @@ def encode_integer(value: int, prefix_bits: int, first: int) -> bytes:
 
 def encode(headers: Iterable[Header]) -> bytes:
     """Encodes headers without using the dynamic table, so the block is valid on any connection."""
-    out = bytearray()
-    for header in headers:
-        if header in STATIC_TABLE:
-            out += encode_integer(STATIC_TABLE.index(header) + 1, 7, 0x80)
-            continue
-        name, value = header
-        names = [each for each, _ in STATIC_TABLE]
-        if name in names:
-            out += encode_integer(names.index(name) + 1, 4, 0)
-        else:
-            out += b"\0" + encode_integer(len(name), 7, 0) + name
-        out += encode_integer(len(value), 7, 0) + value
-    return bytes(out)
+    return b"".join(encode_field(name, value) for name, value in headers)
+
+
+def encode_field(name: bytes, value: bytes) -> bytes:
+    if (whole := _STATIC_FIELDS.get((name, value))) is not None:
+        return whole
+    return encode_name(name) + encode_integer(len(value), 7, 0) + value
+
+
+def encode_name(name: bytes) -> bytes:
+    """Returns the beginning of a field, up to the length of its value."""
+    return _STATIC_NAMES.get(name) or b"\0" + encode_integer(len(name), 7, 0) + name
+
+
+_STATIC_FIELDS: Final = {each: encode_integer(index, 7, 0x80) for index, each in enumerate(STATIC_TABLE, 1)}
+_STATIC_NAMES: Final = {
+    name: encode_integer(index, 4, 0) for index, (name, _) in reversed(tuple(enumerate(STATIC_TABLE, 1)))
+}
 
 
 class Decoder:
@@ -96,7 +100,7 @@ class Decoder:
         headers, changed = self._decode_header_block(block)
         if changed:
             self._memo.clear()
-        else:
+        elif len(block) <= _MAX_CACHED_BLOCK_BYTES:
             self._memo[block] = headers
         return headers
 
@@ -181,9 +185,35 @@ def _decode_string(block: bytes, position: int) -> tuple[bytes, int]:
     if end > len(block):
         raise HpackError("the header block ends within a string")
     data = block[position:end]
-    if not compressed:
-        return data, end
-    try:
-        return _decode_huffman(data), end
-    except HPACKDecodingError as error:
-        raise HpackError(str(error)) from None
+    return _decode_huffman(data) if compressed else data, end
+
+
+class _HuffmanSteps(dict[int, tuple[int, bytes, int]]):
+    """Maps 256 times a state plus a byte to the same for the next state, the symbols, and whether a string may end there.
+
+    The library steps by half bytes, which takes a tenth of the time of a GET for a path that is new to the connection.
+    """
+
+    def __missing__(self, key: int) -> tuple[int, bytes, int]:
+        state, symbols = key >> 8, b""
+        for half in divmod(key & 0xFF, 16):
+            state, flags, symbol = HUFFMAN_TABLE[16 * state + half]
+            if flags & HUFFMAN_FAIL:
+                raise HpackError("Invalid Huffman string")
+            if flags & HUFFMAN_EMIT_SYMBOL:
+                symbols += bytes((symbol,))
+        step = self[key] = state << 8, symbols, flags & HUFFMAN_COMPLETE
+        return step
+
+
+_HUFFMAN_STEPS: Final = _HuffmanSteps()
+
+
+def _decode_huffman(data: bytes) -> bytes:
+    state, may_end, decoded = 0, 1, bytearray()
+    for byte in data:
+        state, symbols, may_end = _HUFFMAN_STEPS[state + byte]
+        decoded += symbols
+    if not may_end:
+        raise HpackError("Incomplete Huffman string")
+    return bytes(decoded)

@@ -63,7 +63,7 @@ class ConnectionFault(Exception):  # noqa: N818  # ConnectionError is a builtin
         self.why = why
 
 
-class Http2StreamError(Exception):  # internal to this package
+class Http2StreamError(Exception):
     """A protocol violation that resets one stream (the RFC's "stream error")."""
 
     def __init__(self, stream: int, code: ErrorCode) -> None:
