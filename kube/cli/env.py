@@ -5,7 +5,6 @@ Its requests are plain JSON, because importing the API's types would take longer
 
 import json
 import os
-import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -23,13 +22,12 @@ from kube.cli.blocking_client import BlockingClient
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import detect_shell, output_option
 from kube.cli.target import add_cluster_selection_options, find_kube_up_kubeconfig
-from kube.client.errors import ConfigNotFoundError, ConnectionFailedError, KubeconfigError
+from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
 
 READ_SECONDS: Final = 20.0
 _WRITE_SECONDS: Final = 60.0
 _TOKEN_SECONDS: Final = 24 * 3600
-_MAX_RETRIES: Final = 10
 _NAMESPACE: Final = "kube-system"
 _RBAC: Final = "rbac.authorization.k8s.io"
 
@@ -127,24 +125,7 @@ def _create_token(client: BlockingClient, role: str) -> str:
 
 
 def _call(client: BlockingClient, path: str, body: dict[str, Any] | None = None) -> bytes:
-    """Sends a GET, or with ``body`` a POST, and retries as ``HTTPTransport`` does. Raises ApiError or TimeoutError."""
-    for _ in range(_MAX_RETRIES):
-        try:
-            return _call_once(client, path, body)
-        except ConnectionFailedError as error:
-            if body is not None or not error.broken:
-                raise
-            delay = 1
-        except ApiError as error:
-            delay = 0 if error.details is None else error.details.retry_after_seconds
-            may_retry = error.code == 429 or (error.code >= 500 and body is None and delay > 0)
-            if not may_retry:
-                raise
-        time.sleep(delay or 1)
-    return _call_once(client, path, body)
-
-
-def _call_once(client: BlockingClient, path: str, body: dict[str, Any] | None) -> bytes:
+    """Sends a GET, or with ``body`` a POST. Raises ApiError or TimeoutError."""
     if body is None:
         method, data, timeout = "GET", b"", READ_SECONDS
     else:

@@ -35,6 +35,10 @@ class ConnectionLimitError(ConnectionFailedError):
     """One side seems to have too many open files, so the client's configuration is not at fault."""
 
 
+class WatchCutError(ConnectionFailedError):
+    """A watch has broken after it had been open for a while. Proxies do that to idle streams, so it is no outage."""
+
+
 class ClientClosedError(ConnectionFailedError):
     """The client was closed, or its embedded cluster has stopped. There is no point in retrying."""
 

@@ -7,7 +7,7 @@ from kube.apimachinery.errors import CAUSE_RESOURCE_VERSION_TOO_LARGE, ApiError,
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.client.errors import ClientClosedError, WatchFellBehindError
+from kube.client.errors import ClientClosedError, WatchCutError, WatchFellBehindError
 
 REWATCH_BACKOFF: Final = Backoff(0.1, 2.0)
 """The backoff after a failed request, or after a watch that ended without any event."""
@@ -41,7 +41,9 @@ class WatchRetrier:
         is_starting = self.failure is not None and error.code in (401, 403, 404)
         if not (is_transient(error) or is_starting):
             raise error
-        if self.failure is None:
+        if isinstance(error, WatchCutError):
+            self._pauses.reset()
+        elif self.failure is None or isinstance(self.failure, WatchCutError):
             get_logger(__name__).warning("request failed while waiting, retrying", error=str(error))
         self.failure = error
 

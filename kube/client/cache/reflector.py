@@ -128,13 +128,13 @@ class Reflector(Generic[T]):
 
     def on_watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
         """Returns the next request after the server has rejected a watch."""
-        if errors.is_too_many_requests(error) or (isinstance(error, ConnectionFailedError) and error.refused):
+        if errors.is_too_many_requests(error) or _is_connection_lost(error):
             return self._build_watch_request(now, self._next_backoff(error, now))
         return self._build_relist_request(error, now)
 
     def on_watch_closed(self, error: errors.ApiError | None, now: float) -> Instruction:
         """Returns the next request after a watch has ended. ``error`` is None if it timed out."""
-        if error is None:
+        if error is None or (isinstance(error, ConnectionFailedError) and error.broken):
             if self._has_seen_event or now - self._watching_since >= SHORT_WATCH_SECONDS:
                 return self._build_watch_request(now)
             return ListObjectsInstruction(self._resource_version_for_list(), self._next_backoff(None, now))
@@ -168,6 +168,13 @@ class Reflector(Generic[T]):
         delay = BACKOFF.delay(self._attempts, self._rng)
         self._attempts += 1
         return max(delay, error.retry_after_seconds if error is not None else 0)
+
+
+def _is_connection_lost(error: errors.ApiError) -> bool:
+    """Such an error says nothing about the resource version, so a watch can resume."""
+    return isinstance(error, ConnectionFailedError) and (
+        error.refused or error.broken or isinstance(error.__cause__, TimeoutError)
+    )
 
 
 def _is_version_unavailable(error: errors.ApiError) -> bool:

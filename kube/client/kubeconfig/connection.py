@@ -51,6 +51,15 @@ class Cluster(Struct, frozen=True, rename="kebab"):
     extensions: tuple[NamedExtension, ...] | None = ()
 
 
+class AuthProvider(Struct, frozen=True):
+    name: str = ""
+    config: Mapping[str, Any] | None = None
+
+    @property
+    def id_token(self) -> str:
+        return str((self.config or {}).get("id-token") or "").strip()
+
+
 class User(Struct, frozen=True, rename="kebab"):
     client_certificate: str = ""
     client_certificate_data: bytes = b""
@@ -64,7 +73,7 @@ class User(Struct, frozen=True, rename="kebab"):
     as_uid: str = ""
     as_groups: tuple[str, ...] | None = ()
     as_user_extra: Mapping[str, tuple[str, ...]] | None = None
-    auth_provider: Any = None
+    auth_provider: AuthProvider | None = None
     exec: ExecConfig | None = None
 
 
@@ -112,6 +121,8 @@ class Connection(Struct, frozen=True):
     disable_compression: bool = False
     withholds_credentials: bool = False
     """Whether the kubeconfig has credentials that are not sent, because the server has no TLS."""
+    has_oidc_token: bool = False
+    """Whether ``token`` is the id-token of an ``auth-provider``, which only kubectl renews."""
 
     @property
     def has_credentials(self) -> bool:
@@ -157,7 +168,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
     with _add_field_path_to_errors(*in_cluster, "server"):
         server = normalize_server_url(cluster.server)
     withholds_credentials = not server.startswith("https:") and bool(
-        user.token or user.token_file or user.username or user.exec
+        user.token or user.token_file or user.username or user.exec or user.auth_provider
     )
     if not server.startswith("https:"):
         # As in client-go, credentials never travel in clear text, and no exec plugin is asked for any.
@@ -180,6 +191,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
     with _add_field_path_to_errors(*in_user, "client-key"):
         key = user.client_key_data or _read_referenced_file(user.client_key, "client-key", context.user)
     extensions = {each.name: each.extension for each in cluster.extensions or ()}
+    id_token = user.auth_provider.id_token if user.auth_provider and not user.token else ""
     return Connection(
         server=server,
         namespace=context.namespace or "default",
@@ -189,7 +201,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
         proxy_url=proxy_url,
         client_certificate=certificate,
         client_key=key,
-        token=user.token.strip(),
+        token=id_token or user.token.strip(),
         token_file=user.token_file,
         username=user.username,
         password=user.password,
@@ -201,6 +213,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
         exec_cluster_config=extensions.get(EXEC_EXTENSION),
         disable_compression=cluster.disable_compression,
         withholds_credentials=withholds_credentials,
+        has_oidc_token=bool(id_token),
     )
 
 
@@ -245,8 +258,14 @@ def _validate_cluster(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
 
 
 def _validate_user(name: str, user: User) -> Iterator[tuple[str, str]]:
-    if user.auth_provider is not None:
-        yield "auth-provider", f'user "{name}": auth-provider is not supported, use exec'
+    if (provider := user.auth_provider) is not None:
+        if provider.name != "oidc":
+            yield (
+                "auth-provider",
+                f'user "{name}": the auth-provider {provider.name} is not supported, use exec',
+            )
+        elif len((user.token or provider.id_token).split()) != 1:
+            yield "auth-provider", f'user "{name}" has no valid id-token: run any kubectl command to get one'
     if (user.client_certificate or user.client_certificate_data) and not (
         user.client_key or user.client_key_data
     ):

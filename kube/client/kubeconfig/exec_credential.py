@@ -5,6 +5,7 @@ Implements the client.authentication.k8s.io/v1 API. The error messages match cli
 """
 
 import os
+import shutil
 import sys
 from collections.abc import Mapping
 from datetime import datetime
@@ -83,7 +84,8 @@ class ExecPlugin:
         ).decode()
         try:
             process = await create_subprocess(
-                config.command,
+                # Search this process's PATH, not the plugin's own. On Windows, that also finds gcloud.cmd.
+                shutil.which(config.command) or config.command,
                 *(config.args or ()),
                 env=environment,
                 stdin=None if interactive else asyncio.subprocess.DEVNULL,

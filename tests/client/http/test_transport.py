@@ -1,6 +1,7 @@
 """The HTTP transport with a server on a socket."""
 
 import asyncio
+import os
 import ssl
 import sys
 import time
@@ -202,7 +203,7 @@ async def test_429_is_tried_again_for_as_long_as_the_server_asks(world):
     ("answer", "call", "tries"),
     [
         ((429, {}), "create", 1),
-        ((503, {"Retry-After": "0"}), "create", 1),
+        ((504, {"Retry-After": "0"}), "create", 1),
         ((503, {"Retry-After": "0"}), "get", 11),
         ((503, {}), "get", 1),
         ((429, {"Retry-After": "0"}), "create", 11),
@@ -504,6 +505,14 @@ print('{"apiVersion": "client.authentication.k8s.io/v1", "status": {"token": "se
             },
         },
     }
+
+
+async def test_a_plugin_is_searched_on_the_path_of_the_client(world, plugin, monkeypatch, tmp_path):
+    folder, name = os.path.split(sys.executable)
+    monkeypatch.setenv("PATH", folder, prepend=os.pathsep)
+    plugin = replace(plugin, command=name, env=(*plugin.env, ExecEnv("PATH", str(tmp_path))))
+    await world.client(exec=plugin).list(Pod)
+    assert world.server.seen[0].headers["Authorization"] == "Bearer me-1"
 
 
 async def test_a_plugin_does_not_run_if_there_is_a_token(world, plugin):
