@@ -24,6 +24,7 @@ from kube.apiserver.access import AuthnAuthzStack
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.dynamic import AdmissionDependencies, build_dynamic_admission_plugins
 from kube.apiserver.admission.plugins.chain import build_optional_admission_plugins, default_chain
+from kube.apiserver.admission.plugins.kwok_stages import KwokStagesPlugin
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.plugins.simulated_exits import SimulatedExitsPlugin
 from kube.apiserver.aggregator.controller import Aggregator
@@ -305,6 +306,8 @@ class ApiServerInstance:
         optional = build_optional_admission_plugins(self.options.enabled_plugins, self.table, self.authorizer)
         if self.options.simulated_exits is not None:
             optional += (SimulatedExitsPlugin(self.stores, self.options.simulated_exits),)
+        if self.options.check_kwok_stage is not None:
+            optional += (KwokStagesPlugin(self.options.check_kwok_stage),)
         return default_chain(
             self.stores,
             self.authorizer,

@@ -17,6 +17,7 @@ from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL
 from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
+    from kube.apiserver.admission.plugins.kwok_stages import CheckStage
     from kube.apiserver.admission.plugins.simulated_exits import SimulatedExits
     from kube.apiserver.audit.options import AuditOptions
     from kube.apiserver.backend.verbs import VerbDispatcher
@@ -66,6 +67,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     disabled_plugins: frozenset[str] = frozenset()
     simulated_exits: "SimulatedExits | None" = None
     """If set, a pod that would never end on a simulated node gets a warning."""
+    check_kwok_stage: "CheckStage | None" = None
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_OBJECTS_WITH_TTL

@@ -267,6 +267,7 @@ class ClusterApiServer:
             simulated_exits=SimulatedExits(
                 self._list_endless_images, config.autoscales, config.has_automatic_runtime
             ),
+            check_kwok_stage=_check_kwok_stage if "kwok" in self._controllers else None,
             watches_first=config.watches_first,
             max_events=config.max_events,
             documents=documents,
@@ -347,3 +348,9 @@ class ClusterApiServer:
             client_certificate=pair.certificate,
             client_key=pair.key,
         )
+
+
+def _check_kwok_stage(stage: Any) -> None:
+    from kube.controllers.kwok.validation import read_stage  # noqa: PLC0415  # lazy import: few clusters have Stages
+
+    read_stage(stage)

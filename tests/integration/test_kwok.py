@@ -74,7 +74,6 @@ STAGES = """
     resourceRef: {kind: Pod}
     selector: {matchExpressions: [{key: .metadata.deletionTimestamp, operator: Exists}]}
     next: {finalizers: {empty: true}, delete: true}
-- {name: broken, spec: {resourceRef: {kind: Pod}, selector: {matchExpressions: [{key: "|", operator: Exists}]}}}
 """
 
 
@@ -276,7 +275,7 @@ async def test_stages_play_nodes_and_pods():
         await client.wait_for_deletion(Pod, "web")
         reasons = {event.reason: event.message for event in (await client.list(Event)).items}
         assert reasons["Up"] == "It runs"
-        assert "InvalidStage" in reasons
+        assert "InvalidStage" not in reasons
         assert "Starting" not in reasons  # no kubelet has taken the node before the Stages were read again
 
 

@@ -10,18 +10,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, Protocol
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.apiextensions.custom_object import to_json_tree
 from kube.api.helpers.nodes import get_node_addresses_of_type
 from kube.api.resources import Resource
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.apimachinery.serializer import encode, ensure_decoder
+from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import micro_time_from_unix_seconds
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
@@ -29,7 +27,7 @@ from kube.client.events import WARNING, build_object_reference
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.garbagecollector.controller import filter_deletable_resources
-from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
+from kube.controllers.kwok.expressions import CelEvaluator, evaluate_jq
 from kube.controllers.kwok.lifecycle import ObjectWithExpressionResults, StageLifecycle, compute_stage_delay
 from kube.controllers.kwok.player import StageExecutor
 from kube.controllers.kwok.resource_usage import (
@@ -37,7 +35,8 @@ from kube.controllers.kwok.resource_usage import (
     RESOURCE_USAGES,
     ResourceUsageEvaluator,
 )
-from kube.controllers.kwok.stage import RESOURCE, Stage, StageSpec
+from kube.controllers.kwok.stage import RESOURCE, Stage
+from kube.controllers.kwok.validation import read_stage
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX
 
 MANAGED: Final = "kwok.x-k8s.io/node"
@@ -133,6 +132,8 @@ class KwokController:
         self._conditions = CelEvaluator(environment.now, environment.rng)
         self._lifecycles: dict[tuple[str, str, str], StageLifecycle] = {}
         self._has_read_stages = False
+        self._awaited_kinds: set[tuple[str, str]] = set()
+        """The kinds that have Stages, but no CRD yet."""
         self._plans: dict[str, _ScheduledStage] = {}
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
@@ -190,6 +191,8 @@ class KwokController:
         def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
             obj = old if new is None else new
             assert obj is not None
+            if self._awaited_kinds and (resource.api_version, resource.kind) in self._awaited_kinds:
+                return (_RELOAD_STAGES_KEY,)
             if gvr in self._lifecycles or (
                 gvr == _NODES and (_has_kwok_annotation(old) or _has_kwok_annotation(new))
             ):
@@ -295,20 +298,22 @@ class KwokController:
     def _reload_stages(self) -> Result:
         """Groups the Stages by target kind, and requeues all objects of those kinds."""
         self._has_read_stages = True
+        self._awaited_kinds.clear()
         found: defaultdict[tuple[str, str, str], list[Stage]] = defaultdict(list)
         for obj in self._get_lister(RESOURCE).list():
             try:
-                spec = msgspec.convert(to_json_tree(obj)["spec"], ensure_decoder(StageSpec))
-                StageLifecycle([Stage(obj.metadata.name, spec)], self._conditions)
-            except (msgspec.ValidationError, ExpressionError) as error:
+                stage = read_stage(obj)
+            except ValueError as error:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", str(error))
                 continue
-            resource = self._resources.by_api_version(spec.resource_ref.api_group, spec.resource_ref.kind)
+            target = stage.spec.resource_ref
+            resource = self._resources.by_api_version(target.api_group, target.kind)
             if resource is None:
-                kind = f"{spec.resource_ref.api_group} {spec.resource_ref.kind}"
+                self._awaited_kinds.add((target.api_group, target.kind))
+                kind = f"{target.api_group} {target.kind}"
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", f"there is no kind {kind}")
             else:
-                found[resource.gvr].append(Stage(obj.metadata.name, spec))
+                found[resource.gvr].append(stage)
         # Use a dict as an ordered set, to keep the order deterministic.
         affected = dict.fromkeys((*found, *self._lifecycles, _NODES))
         self._lifecycles = {gvr: StageLifecycle(stages, self._conditions) for gvr, stages in found.items()}

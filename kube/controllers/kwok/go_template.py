@@ -5,7 +5,7 @@ Templates are compiled to closures. A missing field evaluates to None, as with G
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any, Final, NoReturn
 
@@ -18,12 +18,27 @@ from kube.controllers.kwok.template_expressions import (
     Step,
     TemplateRenderState,
 )
-from kube.controllers.kwok.template_functions import TemplateError, format_like_go
+from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, format_like_go
 
 _ACTION: Final = re.compile(
     r"""(?P<before>(?<!\s)\s*\{\{-(?=\s)|\{\{)(?P<code>(?:"(?:\\.|[^"\\])*"|`[^`]*`|[^"`}]|\}(?!\}))*?)(?P<after>(?<=\s)-\}\}\s*|\}\})"""
 )
 _COMMENT: Final = re.compile(r"\s*/\*.*\*/\s*", re.DOTALL)
+_KEYWORD: Final = re.compile(r"(\w*)(.*)", re.DOTALL)
+_SPECIAL_WORDS: Final = (
+    "if",
+    "else",
+    "end",
+    "with",
+    "range",
+    "break",
+    "continue",
+    "and",
+    "or",
+    "true",
+    "false",
+    "nil",
+)
 
 
 class _Break(Exception):  # noqa: N818  # control flow, not an error
@@ -46,6 +61,23 @@ def render(template: str, data: Any, functions: Functions) -> str:
     return "".join(state.output)
 
 
+def check_template(template: str, functions: Container[str]) -> None:
+    """Raises TemplateError if the template is invalid or calls an unknown function, in whichever branch."""
+    _compile_template(template)
+    actions = (code for kind, code in _TemplateParser.tokenize(template) if kind == "action")
+    words = {word for code in actions for word in ExpressionParser(code).list_words()}
+    if unknown := sorted(
+        each for each in words.difference(_SPECIAL_WORDS, FUNCTIONS) if each not in functions
+    ):
+        raise TemplateError(f"these template functions are not supported: {', '.join(unknown)}")
+
+
+def _split_keyword(code: str) -> tuple[str, str]:
+    found = _KEYWORD.match(code)
+    assert found is not None
+    return found[1], found[2]
+
+
 @memoize(256)
 def _compile_template(template: str) -> Step:
     parts = _TemplateParser(template)
@@ -59,11 +91,11 @@ class _TemplateParser:
     """Parses a template's literal text and actions into executable steps."""
 
     def __init__(self, template: str) -> None:
-        self._parts = self._tokenize(template)
+        self._parts = self.tokenize(template)
         self._depth = 0
 
     @staticmethod
-    def _tokenize(template: str) -> Iterator[tuple[str, str]]:
+    def tokenize(template: str) -> Iterator[tuple[str, str]]:
         """Yields ``("text", TEXT)`` and ``("action", CODE)``."""
         position = 0
         for found in _ACTION.finditer(template):
@@ -87,7 +119,7 @@ class _TemplateParser:
                 if text:
                     steps.append(lambda state, text=text: state.write(text))  # type: ignore[misc]  # the default argument captures the loop variable
                 continue
-            word, _, rest = text.partition(" ")
+            word, rest = _split_keyword(text)
             if word in ("end", "else"):
                 return _chain_render_functions(steps), text
             depth = self._depth
@@ -128,7 +160,7 @@ class _TemplateParser:
         body, end = self._parse_closed_block()
         otherwise: Step = _chain_render_functions(())
         if end.startswith("else"):
-            word, _, rest = end.removeprefix("else").strip().partition(" ")
+            word, rest = _split_keyword(end.removeprefix("else").strip())
             if word:
                 otherwise = self._parse_conditional(rest, is_with=word == "with")
             else:

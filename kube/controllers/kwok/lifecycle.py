@@ -94,11 +94,14 @@ def compute_stage_delay(
     return max(longest if longest <= shortest else rng.uniform(shortest, longest), 0.0)
 
 
+def render_object(template: str, subject: ObjectWithExpressionResults, functions: Functions) -> Any:
+    """Raises TemplateError or YamlError."""
+    return msgspec.json.decode(yaml_to_json(render(template.strip(), subject.tree, functions).encode()))
+
+
 def render_patch(patch: StagePatch, subject: ObjectWithExpressionResults, functions: Functions) -> Any:
     """Renders the patch template and nests it under ``patch.root``. Raises TemplateError or YamlError."""
-    found = msgspec.json.decode(
-        yaml_to_json(render(patch.template.strip(), subject.tree, functions).encode())
-    )
+    found = render_object(patch.template, subject, functions)
     if not patch.root:
         return found
     if patch.type == "json":

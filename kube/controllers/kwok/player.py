@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.types.core_v1 import Node, Pod
+from kube.apimachinery.errors import ignoring_errors, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.events import NORMAL
@@ -16,12 +17,21 @@ from kube.client.interface import Patch
 from kube.client.typed import PATCH_TYPES
 from kube.controllers.framework.interface import Environment
 from kube.controllers.kwok.addresses import PodIPAllocator
-from kube.controllers.kwok.lifecycle import ObjectWithExpressionResults, apply_finalizer_changes, render_patch
-from kube.controllers.kwok.stage import StagePatch, StageStep
+from kube.controllers.kwok.lifecycle import (
+    ObjectWithExpressionResults,
+    apply_finalizer_changes,
+    render_object,
+    render_patch,
+)
+from kube.controllers.kwok.stage import StageApply, StagePatch, StageStep
 
 VERSION: Final = "v0.8.0"
 """The version of KWOK whose Stages are known to work."""
-
+OBJECT_FUNCTIONS: Final = (
+    *("Now", "StartTime", "Version", "NodeConditions", "NodeName", "NodePort"),
+    *("NodeIP", "NodeIPWith", "NodeIPsWith", "PodIP", "PodIPWith", "PodIPsWith"),
+)
+"""The template functions that depend on the cluster or on the object."""
 
 _NODES: Final = ("", "v1", "nodes")
 _PODS: Final = ("", "v1", "pods")
@@ -63,12 +73,13 @@ class StageExecutor:
                 await client.patch(gvr, metadata.name, body, type="merge", namespace=metadata.namespace)
         if step.delete:
             await client.delete(gvr, metadata.name, namespace=metadata.namespace, grace_period_seconds=0)
-        elif step.patch is not None:
-            body = render_patch(step.patch, subject, self._build_template_functions(obj))
-            await self._patch_object(gvr, metadata, step.patch, body)
-        elif step.apply is not None:
+            return
+        functions = self._build_template_functions(obj)
+        if step.patch is not None:
+            await self._patch_object(gvr, metadata, step.patch, render_patch(step.patch, subject, functions))
+        if step.apply is not None:
             await self._apply_object(
-                step.apply, render_patch(step.apply, subject, self._build_template_functions(obj)), metadata
+                step.apply, render_object(step.apply.template, subject, functions), metadata
             )
 
     async def _patch_object(
@@ -83,24 +94,34 @@ class StageExecutor:
             subresource=patch.subresource,
         )
 
-    async def _apply_object(self, patch: StagePatch, body: Any, metadata: ObjectMeta) -> None:
-        """Creates or updates the object that a template describes, using server-side apply."""
-        resource = self._resources.by_api_version(str(body.get("apiVersion")), str(body.get("kind")))
-        if resource is None:
+    async def _apply_object(self, apply: StageApply, body: Any, metadata: ObjectMeta) -> None:
+        """As in KWOK, a new object needs only the permission to create it."""
+        resource = isinstance(body, dict) and self._resources.by_api_version(
+            str(body.get("apiVersion")), str(body.get("kind"))
+        )
+        if not resource:
             raise ValueError("template must include apiVersion and kind of a known resource")
-        about = body.get("metadata", {})
+        data = msgspec.json.encode(body)
+        obj = resource.objects.decode(data)
+        namespace = obj.metadata.namespace or metadata.namespace or None
+        if not apply.subresource:
+            with ignoring_errors(is_already_exists):
+                await self._client.create(obj, namespace=namespace, field_manager="kwok")
+                return
+        type_ = apply.type or "apply"
         await self._client.patch(
             resource.gvr,
-            str(about.get("name", "")),
-            Patch(PATCH_TYPES["apply"], msgspec.json.encode(body)),
-            namespace=about.get("namespace") or metadata.namespace or None,
-            subresource=patch.subresource,
+            obj.metadata.name,
+            Patch(PATCH_TYPES[type_], data),
+            namespace=namespace,
+            subresource=apply.subresource,
             field_manager="kwok",
-            force=True,
+            force=type_ == "apply",
         )
 
     def _build_template_functions(self, obj: Any) -> dict[str, Callable[..., Any]]:
-        name, of_pod = obj.metadata.name, self.addresses.get_pod_ip
+        metadata, of_pod = obj.metadata, self.addresses.get_pod_ip
+        name = obj.spec.node_name if isinstance(obj, Pod) else metadata.name
         return {
             "Now": lambda: time_from_unix_seconds(self._environment.now()),
             "StartTime": lambda: self._started,
@@ -111,6 +132,9 @@ class StageExecutor:
             "NodeIP": partial(self._get_node_ip, name),
             "NodeIPWith": self._get_node_ip,
             "NodeIPsWith": lambda node: [each for each in (self._get_node_ip(node),) if each],
+            "PodIP": lambda: of_pod(
+                name, obj.spec.host_network, metadata.uid, metadata.name, metadata.namespace
+            ),
             "PodIPWith": of_pod,
             "PodIPsWith": lambda *pod: [each for each in (of_pod(*pod),) if each],
         }

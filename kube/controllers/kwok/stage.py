@@ -4,13 +4,14 @@ Names and semantics follow pkg/apis/v1alpha1/stage_types.go in kubernetes-sigs/k
 """
 
 from collections.abc import Mapping
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from msgspec import Struct
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
 
 RESOURCE: Final = ("kwok.x-k8s.io", "v1alpha1", "stages")
+_Operator = Literal["In", "NotIn", "Exists", "DoesNotExist", ""]
 
 
 class JqQuerySpec(Struct, frozen=True):
@@ -20,7 +21,7 @@ class JqQuerySpec(Struct, frozen=True):
 
     expression: str = ""
     key: str = ""
-    operator: str = ""
+    operator: _Operator = ""
     values: tuple[str, ...] = ()
 
 
@@ -43,7 +44,7 @@ class MatchExpression(Struct, frozen=True):
     cel: CelExpressionSpec | None = None
     jq: JqQuerySpec | None = None
     key: str = ""
-    operator: str = ""
+    operator: _Operator = ""
     values: tuple[str, ...] = ()
 
     @property
@@ -92,7 +93,17 @@ class StagePatch(Struct, frozen=True):
     template: str = ""
     root: str = ""
     subresource: str = ""
-    type: Literal["json", "merge", "strategic", "apply", ""] = ""
+    type: Literal["json", "merge", "strategic", ""] = ""
+    impersonation: Any = None
+
+
+class StageApply(Struct, frozen=True):
+    """The template of a separate object. It is created, or patched with ``type`` if it exists."""
+
+    template: str = ""
+    subresource: str = ""
+    type: Literal["apply", "merge", "strategic", ""] = ""
+    impersonation: Any = None
 
 
 class StageStep(Struct, frozen=True):
@@ -100,8 +111,7 @@ class StageStep(Struct, frozen=True):
     finalizers: StageFinalizerChanges | None = None
     delete: bool = False
     patch: StagePatch | None = None
-    apply: StagePatch | None = None
-    """The template of a separate object that this step creates or updates."""
+    apply: StageApply | None = None
 
 
 class StageNext(Struct, frozen=True, rename="camel"):
@@ -113,14 +123,17 @@ class StageNext(Struct, frozen=True, rename="camel"):
     patches: tuple[StagePatch, ...] = ()
     status_template: str = ""
     status_subresource: str = "status"
+    status_patch_as: Any = None
 
     @property
     def steps(self) -> tuple[StageStep, ...]:
         patches = self.patches
-        if self.status_template:
-            patches = (StagePatch(self.status_template, "status", self.status_subresource), *patches)
-        first = StageStep(self.event, self.finalizers, self.delete)
-        return (first, *([] if self.delete else [StageStep(patch=patch) for patch in patches]))
+        if self.status_template and not patches:
+            patches = (
+                StagePatch(self.status_template, "status", self.status_subresource, "", self.status_patch_as),
+            )
+        last = (StageStep(delete=True),) if self.delete else ()
+        return (StageStep(self.event, self.finalizers), *(StageStep(patch=each) for each in patches), *last)
 
 
 class ResourceRef(Struct, frozen=True, rename={"api_group": "apiGroup"}):
@@ -142,7 +155,10 @@ class StageSpec(Struct, frozen=True, rename="camel"):
 
     @property
     def all_steps(self) -> tuple[StageStep, ...]:
-        return (*(() if self.next is None else self.next.steps), *self.steps)
+        """The steps to run. After a deletion, only events are recorded."""
+        steps = self.steps or (() if self.next is None else self.next.steps)
+        end = next((index + 1 for index, each in enumerate(steps) if each.delete), len(steps))
+        return (*steps[:end], *(StageStep(each.event) for each in steps[end:]))
 
 
 class Stage(Struct, frozen=True):

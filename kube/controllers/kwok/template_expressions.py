@@ -104,6 +104,9 @@ class ExpressionParser:
             )
         self._at = 0
 
+    def list_words(self) -> list[str]:
+        return [text for kind, text, _ in self._tokens if kind == "word"]
+
     def _raise_syntax_error(self) -> NoReturn:
         raise TemplateError(f"unexpected syntax in {{{{{self._code}}}}}")
 

@@ -3,9 +3,15 @@
 import base64
 import hashlib
 import json
+import math
+import operator
 import re
 from collections.abc import Callable, Mapping
+from decimal import Decimal
+from functools import partial, reduce
 from typing import Any, Final
+
+from kube.apimachinery.gofmt import format_number
 
 MAX_GENERATED_LENGTH: Final = 100_000
 _VERB: Final = re.compile(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])")
@@ -25,7 +31,7 @@ def format_like_go(value: Any) -> str:
         case bool():
             return str(value).lower()
         case float():
-            return f"{value:g}"
+            return format_number(value)
         case list() | tuple():
             return f"[{' '.join(map(format_like_go, value))}]"
         case dict():
@@ -74,10 +80,40 @@ def _index_nested_value(value: Any, *keys: Any) -> Any:
     return value
 
 
+def _to_float(value: Any) -> float:
+    """As in sprig, whatever is not a number counts as 0."""
+    try:
+        return float(value)
+    except (TypeError, ValueError):
+        return 0.0
+
+
 def _to_int(value: Any) -> int:
-    if isinstance(value, str):
-        return int(float(value)) if value else 0
-    return int(value or 0)
+    return int(value if isinstance(value, int) else _atoi(str(value)) or _to_float(value))
+
+
+def _atoi(text: str) -> int:
+    return int(text) if re.fullmatch(r"[-+]?[0-9]{1,19}", text) else 0
+
+
+def _divide(first: Any, second: Any) -> int:
+    """Go rounds towards zero."""
+    return int(Decimal(_to_int(first)) // _to_int(second))
+
+
+def _calculate(operation: Callable[[Decimal, Decimal], Decimal], *values: Any) -> float:
+    return float(reduce(operation, (Decimal(repr(_to_float(each))) for each in values)))
+
+
+def _round(value: Any, places: int, threshold: float = 0.5) -> float:
+    scaled = _to_float(value) * 10.0**places
+    return (math.ceil(scaled) if math.modf(scaled)[0] >= threshold else math.floor(scaled)) / 10.0**places
+
+
+def _dig(*arguments: Any) -> Any:
+    *keys, default, values = arguments
+    found = _index_nested_value(values, *keys)
+    return default if found is None else found
 
 
 def _indent(spaces: int, text: str) -> str:
@@ -106,10 +142,11 @@ def _check_length(added: int) -> None:
         raise ValueError("the text gets too long")
 
 
-def _until(count: int) -> list[int]:
-    if count > MAX_GENERATED_LENGTH:
+def _until_step(start: int, stop: int, step: int) -> list[int]:
+    numbers = range(start, stop, step) if step else range(0)
+    if len(numbers) > MAX_GENERATED_LENGTH:
         raise ValueError("the list gets too long")
-    return list(range(count))
+    return list(numbers)
 
 
 FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
@@ -142,7 +179,7 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
         [f"'{format_like_go(value)}'" for value in values if value is not None]
     ),
     "toString": format_like_go,
-    "toJson": lambda value: json.dumps(value, separators=(",", ":")),
+    "toJson": lambda value: json.dumps(value, separators=(",", ":"), sort_keys=True),
     "fromJson": json.loads,
     "upper": str.upper,
     "lower": str.lower,
@@ -160,6 +197,8 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "indent": _indent,
     "nindent": lambda spaces, text: f"\n{_indent(spaces, text)}",
     "join": _join,
+    "cat": lambda *values: " ".join(format_like_go(each) for each in values if each is not None),
+    "split": lambda separator, text: {f"_{index}": each for index, each in enumerate(text.split(separator))},
     "splitList": lambda separator, text: text.split(separator),
     "b64enc": lambda text: base64.b64encode(text.encode()).decode(),
     "b64dec": lambda text: base64.b64decode(text).decode(),
@@ -171,7 +210,16 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "append": lambda values, value: [*values, value],
     "concat": lambda *lists: [value for values in lists for value in values],
     "has": lambda value, values: value in values,
-    "until": _until,
+    "until": lambda count: _until_step(0, count, 1 if count >= 0 else -1),
+    "untilStep": _until_step,
+    "prepend": lambda values, value: [value, *values],
+    "reverse": lambda values: values[::-1],
+    "compact": lambda values: list(filter(None, values)),
+    "sortAlpha": lambda values: sorted(map(format_like_go, values)),
+    "all": lambda *values: all(values),
+    "any": lambda *values: any(values),
+    "dig": _dig,
+    "pick": lambda values, *keys: {key: values[key] for key in keys if key in values},
     "dict": lambda *pairs: dict(zip(map(str, pairs[::2]), pairs[1::2], strict=True)),
     "get": lambda values, key: values.get(key, ""),
     "hasKey": lambda values, key: key in values,
@@ -179,13 +227,24 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "values": lambda each: list(each.values()),
     "int": _to_int,
     "int64": _to_int,
-    "float64": float,
+    "atoi": _atoi,
+    "float64": _to_float,
+    "ceil": lambda value: float(math.ceil(_to_float(value))),
+    "floor": lambda value: float(math.floor(_to_float(value))),
+    "round": _round,
+    "addf": partial(_calculate, operator.add, 0),
+    "add1f": partial(_calculate, operator.add, 1),
+    "subf": partial(_calculate, operator.sub),
+    "mulf": partial(_calculate, operator.mul),
+    "divf": partial(_calculate, operator.truediv),
+    "maxf": partial(_calculate, max),
+    "minf": partial(_calculate, min),
     "add": lambda *values: sum(map(_to_int, values)),
     "add1": lambda value: _to_int(value) + 1,
     "sub": lambda first, second: _to_int(first) - _to_int(second),
-    "mul": lambda first, second: _to_int(first) * _to_int(second),
-    "div": lambda first, second: _to_int(first) // _to_int(second),
-    "mod": lambda first, second: _to_int(first) % _to_int(second),
+    "mul": lambda *values: math.prod(map(_to_int, values)),
+    "div": _divide,
+    "mod": lambda first, second: _to_int(first) - _divide(first, second) * _to_int(second),
     "max": lambda *values: max(map(_to_int, values)),
     "min": lambda *values: min(map(_to_int, values)),
 }
