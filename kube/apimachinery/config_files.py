@@ -1,7 +1,7 @@
 """Parses YAML or JSON configuration files and reports errors with file, line and field. Does no I/O.
 
 Each kind of file has a schema: a Struct, which may check its values in ``__post_init__``. As in Go, a field without a value
-counts as absent.
+counts as absent. So does a zero value in a field of the type ``ZeroIsUnset``.
 """
 
 import re
@@ -13,6 +13,7 @@ import msgspec
 
 from kube.apimachinery import field as validation
 from kube.apimachinery.serializer import ensure_decoder
+from kube.apimachinery.time import Duration
 from kube.apimachinery.yaml import YamlError, yaml_to_json
 from kube.apimachinery.yaml.remedies import syntax_error_hint
 from kube.base import text as texts
@@ -24,7 +25,10 @@ Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value."""
 Decode = Callable[[type, Any], Any]
 """The ``dec_hook`` of msgspec."""
+ZeroIsUnset = Annotated[F, "zero is unset"]
+"""Marks a field with a default that Go does not declare as a pointer, and so writes as "" or 0s if it is unset."""
 
+_ZERO_VALUE: Final = re.compile(r"0|(0+(\.0*)?(ns|us|ms|s|m|h))+")
 _MESSAGE_AND_PATH: Final = re.compile(r"(.*?)(?: - at `(?:key` in `)?\$(.*)`)?", re.DOTALL)
 """Splits a msgspec error into the message and the path of the value."""
 _PATH_SEGMENT_RE: Final = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
@@ -178,6 +182,8 @@ class ConfigFile:
             return tree
         given = {}
         for name, item in tree.items():
+            if name in fields and _is_unset_zero(item, fields[name]):
+                continue
             if item is not None and name in fields:
                 given[name] = self._drop_null_fields(item, (*at, name), fields[name])
             elif item is not None and not self._lenient:
@@ -185,6 +191,12 @@ class ConfigFile:
                     (*at, name), f"there is no such field: {suggest_name(name, [*fields], 'fields here')}"
                 )
         return given
+
+
+def _is_unset_zero(value: Any, form: Any) -> bool:
+    if get_args(form)[1:] != get_args(ZeroIsUnset)[1:] or not isinstance(value, str):
+        return False
+    return _ZERO_VALUE.fullmatch(value) is not None if get_args(form)[0] is Duration else not value
 
 
 def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:

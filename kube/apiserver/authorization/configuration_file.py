@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct, field
 
 from kube.api.validation_base.field import Field, collect_errors
-from kube.apimachinery.config_files import ConfigFile
+from kube.apimachinery.config_files import ConfigFile, ZeroIsUnset
 from kube.apimachinery.names import check_dns1123_subdomain
 from kube.apimachinery.time import Duration, canonical_duration, duration_seconds
 from kube.apiserver.authorization.match_conditions import compile_condition
@@ -43,8 +43,8 @@ class MatchCondition(_ConfigSection, frozen=True):
 
 class Webhook(_ConfigSection, frozen=True):
     timeout: Duration = Duration("0s")
-    authorized_ttl: Duration = field(default=Duration("5m0s"), name="authorizedTTL")
-    unauthorized_ttl: Duration = field(default=Duration("30s"), name="unauthorizedTTL")
+    authorized_ttl: ZeroIsUnset[Duration] = field(default=Duration("5m0s"), name="authorizedTTL")
+    unauthorized_ttl: ZeroIsUnset[Duration] = field(default=Duration("30s"), name="unauthorizedTTL")
     cache_authorized_requests: bool = True
     cache_unauthorized_requests: bool = True
     subject_access_review_version: str = ""

@@ -4,7 +4,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct, field
 
-from kube.apimachinery.config_files import ConfigFile, FieldError
+from kube.apimachinery.config_files import ConfigFile, FieldError, ZeroIsUnset
 
 UNSUPPORTED: Final = "is not supported here: leave it out, or use the real kind"
 
@@ -47,7 +47,7 @@ class PatchedSection(_Section):
 
 
 class KindNodeConfig(PatchedSection):
-    role: Literal["control-plane", "worker"] = "control-plane"
+    role: ZeroIsUnset[Literal["control-plane", "worker"]] = "control-plane"
     image: str = ""
     labels: dict[str, str] = {}
     extra_mounts: list[Mount] = []

@@ -71,8 +71,9 @@ class Fields:
     """
 
     def __init__(self, values: Mapping[str, Any], origins: Mapping[str, Path]) -> None:
-        self._values = dict(values)
-        self.origins = origins
+        unset = {name for name, value in values.items() if _is_unset_zero(name, value)}
+        self._values = {name: value for name, value in values.items() if name not in unset}
+        self.origins = {name: place for name, place in origins.items() if name not in unset}
         """The place in kind's file that set or removed each field. Fields with kind's defaults are absent."""
         self._taken = set[str]()
 
@@ -117,6 +118,15 @@ class Fields:
                 if not (why := find_harmless_reason(name)):
                     raise self.error(name, f"{name} {UNSUPPORTED}")
                 warn([f"{name} has no effect: {why}"])
+
+
+def _is_unset_zero(name: str, value: object) -> bool:
+    """Go writes an unset field as its zero value. The exceptions are pointers, whose zero is a setting."""
+    if name.startswith("KubeProxyConfiguration.") and not name.endswith(".localhostNodePorts"):
+        return value in ("", "0s", 0) and ".featureGates." not in name
+    return (
+        name.startswith("KubeletConfiguration.") and value in ("", "0s") and not name.endswith(".resolvConf")
+    )
 
 
 def find_harmless_reason(name: str) -> str:

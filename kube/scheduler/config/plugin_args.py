@@ -13,6 +13,7 @@ from kube.api.types.core_v1 import NodeAffinity, TopologySpreadConstraint
 from kube.api.validation.selectors import validate_node_selector, validate_node_selector_term
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
+from kube.apimachinery.config_files import ZeroIsUnset
 from kube.apimachinery.time import Duration, duration_seconds
 from kube.scheduler.plugins.default_preemption import DefaultPreemptionArgs
 from kube.scheduler.plugins.inter_pod_affinity import InterPodAffinityArgs
@@ -149,7 +150,7 @@ class _NodeResourcesFitConfig(Struct, frozen=True, rename="camel"):
 
 class _TopologySpreadConfig(Struct, frozen=True, rename="camel"):
     default_constraints: tuple[TopologySpreadConstraint, ...] = ()
-    defaulting_type: str = "System"
+    defaulting_type: ZeroIsUnset[str] = "System"
 
     def validate(self, field: Field) -> None:
         kind = field.child("defaultingType")

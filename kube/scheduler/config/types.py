@@ -4,6 +4,7 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
+from kube.apimachinery.config_files import ZeroIsUnset
 from kube.apimachinery.time import Duration
 from kube.scheduler.extenders import Extender
 
@@ -57,12 +58,12 @@ class SchedulerProfile(Struct, frozen=True, rename="camel"):
 
 class LeaderElectionConfig(Struct, frozen=True, rename="camel"):
     leader_elect: bool = True
-    lease_duration: Duration = Duration("15s")
-    renew_deadline: Duration = Duration("10s")
-    retry_period: Duration = Duration("2s")
-    resource_lock: str = "leases"
-    resource_name: str = "kube-scheduler"
-    resource_namespace: str = "kube-system"
+    lease_duration: ZeroIsUnset[Duration] = Duration("15s")
+    renew_deadline: ZeroIsUnset[Duration] = Duration("10s")
+    retry_period: ZeroIsUnset[Duration] = Duration("2s")
+    resource_lock: ZeroIsUnset[str] = "leases"
+    resource_name: ZeroIsUnset[str] = "kube-scheduler"
+    resource_namespace: ZeroIsUnset[str] = "kube-system"
 
 
 class ClientConnection(Struct, frozen=True, rename="camel"):

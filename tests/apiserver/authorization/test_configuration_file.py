@@ -42,6 +42,11 @@ def complaint(*authorizers):
     return str(caught.value).replace("file.json:1: ", "")
 
 
+def test_the_zero_durations_that_go_writes_get_their_defaults(kubeconfig):
+    found = load_configuration(file(webhook(kubeconfig, authorizedTTL="0s", unauthorizedTTL="0s")))
+    assert found == load_configuration(file(webhook(kubeconfig)))
+
+
 def test_a_valid_file_is_accepted(kubeconfig):
     found = load_configuration(file(RBAC, webhook(kubeconfig, authorizedTTL="1m")))
     assert [each.type for each in found.authorizers] == ["RBAC", "Webhook"]

@@ -89,6 +89,14 @@ def test_every_form_of_a_patch_sets_a_flag(text: str, version: str) -> None:
     assert translate(text, kubernetes_version=version)["tuning"].event_ttl == 5
 
 
+def test_the_zero_values_that_go_writes_count_as_unset() -> None:
+    kubelet = "kind: KubeletConfiguration, cpuManagerReconcilePeriod: 0s, containerRuntimeEndpoint: ''"
+    proxy = "kind: KubeProxyConfiguration, bindAddressHardFail: false, portRange: '', logging: {verbosity: 0}"
+    assert len(translate(f"nodes: [{{role: ''}}]\n{patches(kubelet, proxy)}")["nodes"]) == 1
+    with pytest.raises(ConfigFileError, match="resolvConf"):
+        translate(patches("kind: KubeletConfiguration, resolvConf: ''"))
+
+
 def test_a_later_patch_can_remove_a_field() -> None:
     text = patches(*(f"kind: KubeletConfiguration, cpuManagerPolicy: {each}" for each in ("static", "null")))
     assert len(translate(text)["nodes"]) == 1
