@@ -13,7 +13,6 @@ from typing import Final
 
 import msgspec
 
-from kube.api.helpers.simulated_exits import HELM_HOOK
 from kube.apimachinery.errors import ApiError
 from kube.base.concurrency.offload import compute_in_thread
 from kube.base.private_files import private_temporary_directory
@@ -55,7 +54,8 @@ async def resolve_charts(
         if known and all(each.digest in applied and identify(each.tree) not in applied for each in known):
             own = known
         else:
-            if await _is_any_installed(client, own):
+            # A hook is also left by an installation that has failed at it.
+            if await _is_any_installed(client, [each for each in own if not each.hooks]):
                 await _create_missing_crds(client, items)
                 own = await _render_against_server(chart, connect)
                 # A start without the chart has dropped it from the record. Its Secrets may hold generated values.
@@ -63,7 +63,7 @@ async def resolve_charts(
                 was_left_out = bool(digests) and earlier.isdisjoint(applied)
                 own = [
                     each._replace(is_kept=await _is_any_installed(client, [each]))
-                    if _is_only_for_install(each) or (was_left_out and each.type == ("v1", "Secret"))
+                    if was_left_out and each.type == ("v1", "Secret") and not each.is_kept
                     else each
                     for each in own
                 ]
@@ -74,12 +74,6 @@ async def resolve_charts(
         with suppress(NoSpaceError):
             await store.put(_KEY, msgspec.json.encode(dict(list(versions.items())[-_MAX_VERSIONS:])))
     return items
-
-
-def _is_only_for_install(item: ManifestItem) -> bool:
-    """``helm upgrade`` leaves such a hook alone, so charts use it to generate a password once."""
-    annotations = (item.tree.get("metadata") or {}).get("annotations") or {}
-    return "upgrade" not in str(annotations.get(HELM_HOOK, "upgrade"))
 
 
 async def _is_any_installed(client: Client, items: list[ManifestItem]) -> bool:
@@ -105,9 +99,5 @@ async def _render_against_server(chart: Chart, connect: Connect) -> list[Manifes
 
 
 def _replace_items(items: list[ManifestItem], chart: Chart, own: list[ManifestItem]) -> list[ManifestItem]:
-    """Keeps the order, because ``kube up`` has put first what pods read."""
-    new = {(each.type, identify(each.tree)): each for each in own}
-    replaced = [
-        new.pop((each.type, identify(each.tree)), None) if each.chart == chart else each for each in items
-    ]
-    return [*filter(None, replaced), *new.values()]
+    start = next(index for index, each in enumerate(items) if each.chart == chart)
+    return [*items[:start], *own, *(each for each in items[start:] if each.chart != chart)]

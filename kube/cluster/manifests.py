@@ -5,6 +5,7 @@ changed since the last start, so a restart keeps what was changed or deleted at 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from itertools import compress
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -27,6 +28,7 @@ from kube.cluster.manifest_changes import (
 )
 from kube.cluster.start import StartupTaskRunner
 from kube.sdk import manifest_reader, manifests
+from kube.sdk.chart_hooks import apply_with_hooks, is_process
 from kube.sdk.client import Client
 from kube.sdk.lenient_apply import LenientApplyClient
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
@@ -71,24 +73,27 @@ class ManifestRecord(NamedTuple):
         return b"%s/%s" % (_DIGESTS_KEY, self.place.encode())
 
 
-async def read_manifests(source: Any) -> list[ManifestItem]:
-    read = partial(manifest_reader.read_manifests, source)
+async def read_manifests(source: Any, client: Client) -> list[ManifestItem]:
     if not manifest_reader.is_slow_to_read(source):
-        return read()
+        return manifest_reader.read_manifests(source)
+    from kube.sdk.served_api import read_served_api  # noqa: PLC0415  # lazy import: only charts need it
+
     import_packages(("urllib.request",))
+    api = await read_served_api(client)
+    read = partial(manifest_reader.read_manifests, source, api=api)
     return await compute_in_thread(read)
 
 
 async def read_lasting_manifests(
     source: Any, client: Client, record: ManifestRecord, connect: Connect
 ) -> list[ManifestItem]:
-    items = merge_definitions(await read_manifests(source))
+    items = merge_definitions(await read_manifests(source, client))
     return await resolve_charts(items, client, record.store, await record.read_applied(), connect)
 
 
 async def apply_to_new_store(client: Client, source: Any) -> None:
-    items: list[Any] = merge_definitions(await read_manifests(source))
-    await LenientApplyClient(client, is_first_apply=True).apply(items)
+    items = merge_definitions(await read_manifests(source, client))
+    await apply_with_hooks(client, items, LenientApplyClient(client, is_first_apply=True).apply)
 
 
 class ManifestUpdate:
@@ -107,6 +112,8 @@ class ManifestUpdate:
 
     async def apply_before_pods_start(self) -> None:
         """Leaves the objects that need a controller or a pod's webhook to ``finish``."""
+        if any(map(is_process, await _find_changed(self._record, self._items))):
+            return
         try:
             await self._apply(_may_need_running_cluster)
         except ApiError as error:
@@ -189,6 +196,21 @@ async def _read_digests(store: Store) -> set[str]:
     return msgspec.json.decode(stored[0].value, type=set[str]) if stored else set()
 
 
+async def _find_changed(record: ManifestRecord, items: list[Any]) -> list[Any]:
+    """A change of a chart runs all of its hooks."""
+    before, known = await _read_digests(record.store), await record.read_applied()
+    is_new = [
+        not each.is_kept and (compute_digest(each) not in known or identify(each.tree) in before)
+        for each in items
+    ]
+    charts = {each.chart for each in compress(items, is_new)}
+    return [
+        each
+        for each, is_changed in zip(items, is_new, strict=True)
+        if is_changed or (each.hooks and each.chart in charts and not each.is_kept)
+    ]
+
+
 async def _apply_changed(
     client: Client,
     record: ManifestRecord,
@@ -201,19 +223,17 @@ async def _apply_changed(
     stored = (await store.range(_DIGESTS_KEY)).kvs
     before = await _read_digests(store)
     digests = [compute_digest(item) for item in items]
-    known = await record.read_applied()
-    unchanged = {
-        digest
-        for item, digest in zip(items, digests, strict=True)
-        if item.is_kept or (digest in known and identify(item.tree) not in before)
-    }
-    changed = [item for item, digest in zip(items, digests, strict=True) if digest not in unchanged]
+    changed = await _find_changed(record, items)
+    unchanged = set(digests) - set(map(compute_digest, changed))
     kept = {digest for item, digest in zip(items, digests, strict=True) if item.is_kept}
     superseded = unchanged - before - kept
     await record.write_own(unchanged)
     if stored:
         try:
-            await _apply_with_dependencies(client, partial(_overwrite, client, store, before), changed, items)
+            overwrite = partial(_overwrite, client, store, before)
+            await apply_with_hooks(
+                client, changed, partial(_apply_with_dependencies, client, overwrite, items=items)
+            )
         except ApiError as error:
             if not is_temporary(error):
                 raise
@@ -226,9 +246,11 @@ async def _apply_changed(
                     await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(applied)))
             raise
     elif has_data:
-        await _apply_unless_conflicting(client, items)
+        await apply_with_hooks(
+            client, [each for each in items if not each.is_kept], partial(_apply_unless_conflicting, client)
+        )
     else:
-        await client.apply(items)
+        await apply_with_hooks(client, items, client.apply)
     if changed or (before != unchanged and not superseded):
         await store.put(_DIGESTS_KEY, msgspec.json.encode(sorted(set(digests) - superseded)))
     await record.write_own(set(digests))

@@ -18,7 +18,12 @@ class LenientApplyClient(Client):
         super().__init__(client.transport, resources=lambda: client.resources, clock=client.clock)
         # The given client must wait for the CRDs that this one writes.
         self._kinds = client._kinds  # noqa: SLF001  # the base class
+        self._client = client
         self._is_first_apply = is_first_apply
+
+    def _get_pod_streams(self) -> Any:
+        """The report of a failed hook reads its log."""
+        return self._client._get_pod_streams()  # noqa: SLF001  # the base class
 
     async def _patch_target(self, kind: Any, patch: Any, **options: Any) -> Any:
         where = {"namespace": options["namespace"]}

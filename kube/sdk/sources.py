@@ -60,6 +60,8 @@ class ManifestItem(NamedTuple):
     """The user's class that the object was given as, and is returned as."""
     chart: Chart | None = None
     """The chart that has rendered the object."""
+    hooks: tuple[str, ...] = ()
+    """When Helm creates the object, if it is a hook: "pre" or "post", before or after the chart's other objects."""
     digest: str = ""
     """Stands for the object in a restart's comparison, if an unchanged chart has rendered it differently before."""
     is_crd_of_class: bool = False

@@ -214,6 +214,20 @@ def test_a_crd_of_the_manifests_can_be_used_at_once():
     asyncio.run(start())
 
 
+@pytest.mark.parametrize(("status", "attempts"), [(502, 3), (404, 1)])
+async def test_a_download_is_repeated_after_a_server_error(status, attempts):
+    async def respond(reader, writer):
+        requests.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(f"HTTP/1.0 {status} No\r\n\r\n".encode())
+        writer.close()
+
+    requests = []
+    async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+        with pytest.raises(OSError, match=str(status)):
+            await Cluster(manifests=f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/a.yaml").start()
+    assert len(requests) == attempts
+
+
 def test_a_download_does_not_block_the_hosts_loop():
     async def respond(reader, writer):
         await reader.readuntil(b"\r\n\r\n")

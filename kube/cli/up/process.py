@@ -30,6 +30,7 @@ from kube.cluster.names import HOME_KUBECONFIG, ClusterNameError, Facts, NamedCl
 from kube.cluster.visibility import describe_cluster, renew_kubeconfig
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.etcd.client.config import EtcdURLError
+from kube.sdk.rendering import RenderError
 from kube.store.errors import StoreError
 from kube.store.wal.disk import DataDirectoryError
 
@@ -63,9 +64,11 @@ async def run_cluster_until_stopped(
         beside = [partial(_renew_kubeconfig, running, written, paths)]
         if "manifests" in settings:
             from kube.cli.up import application, problems  # noqa: PLC0415  # lazy import: only --filename needs them
+            from kube.sdk.manifest_reader import expand_charts  # noqa: PLC0415  # likewise
 
-            facts |= await application.describe_application(running, settings["manifests"])
-            reporter = problems.StartProblems(running.client, settings["manifests"], kubectl)
+            items = expand_charts(settings["manifests"])
+            facts |= await application.describe_application(running, items)
+            reporter = problems.StartProblems(running.client, items, kubectl)
             await reporter.report_first()
             beside.append(partial(reporter.report_until_ready))
         if dashboard:
@@ -131,8 +134,9 @@ async def _start_cluster(
         TimeoutError,
         RuntimeServiceError,
         RuntimeUnavailableError,
+        RenderError,
     ) as error:
-        raise CommandError(str(error)) from None
+        raise CommandError("\n".join([str(error), *getattr(error, "__notes__", ())])) from None
 
 
 def _is_terminal_foreground_process() -> bool:

@@ -17,12 +17,12 @@ _KINDS_THAT_PODS_READ: Final = ("Service", "ConfigMap", "Secret", "ServiceAccoun
 
 
 def read_manifests(sources: Sequence[str | Path], *, recursive: bool) -> list[ManifestItem]:
-    """Returns first what pods read at their start. Raises CommandError."""
+    """Returns first what pods read at their start. Charts are left to the cluster, which knows its kinds. Raises CommandError."""
     warnings: list[str] = []
     try:
         with catch_warnings(record=True, action="always", category=UserWarning) as caught:
             found = [_expand_source(str(each), warnings, recursive=recursive) for each in sources]
-            items = manifest_reader.read_manifests(found, warn=warnings.append)
+            items = manifest_reader.read_manifests(found, warn=warnings.append, defers_charts=True)
         warnings += (str(each.message) for each in caught)
     except ApiError as error:
         raise CommandError(error.message) from None

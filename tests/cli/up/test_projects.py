@@ -17,6 +17,7 @@ import pytest
 from kube.base.terminal import to_printable
 from kube.cli.errors import CommandError
 from kube.cli.up.sources import read_manifests
+from kube.sdk import manifest_reader
 from tests.cri.programs.workloads import build_deployment, build_pod
 from tests.e2e.harness import first_kubectl, missing, wait_until
 from tests.platforms.home import home_variables
@@ -31,7 +32,8 @@ def write(folder, files):
 
 
 def read_names(*sources, recursive=False):
-    return [each.tree["metadata"]["name"] for each in read_manifests(sources, recursive=recursive)]
+    items = manifest_reader.read_manifests(read_manifests(sources, recursive=recursive))
+    return [each.tree["metadata"]["name"] for each in items]
 
 
 def build_workload(name, kind="Deployment", metadata=(), **container):
@@ -140,8 +142,8 @@ def test_kustomizations_and_charts_are_rendered(tmp_path, monkeypatch):
         metadata = f"name: {hook}, annotations: {{helm.sh/hook: {hook}}}"
         files[f"shop/templates/{hook}.yaml"] = SECRET.replace("name: a", metadata)
     write(tmp_path, files)
-    assert read_names(tmp_path / "base", tmp_path / "shop") == ["dev-a", "shop", "pre-install"]
-    assert read_names(tmp_path, recursive=True) == ["dev-a", "shop", "pre-install"]
+    assert read_names(tmp_path / "base", tmp_path / "shop") == ["dev-a", "pre-install", "shop"]
+    assert read_names(tmp_path, recursive=True) == ["dev-a", "pre-install", "shop"]
 
 
 def test_a_url_is_downloaded(tmp_path):
