@@ -8,8 +8,10 @@ from contextlib import suppress
 from itertools import groupby
 from typing import Any, Final
 
+from kube.api.types.core_v1 import ComponentStatus
 from kube.apimachinery.errors import ApiError
 from kube.base.logging import USER, get_logger
+from kube.client.typed import TypedClient
 from kube.sdk.client import Client
 from kube.sdk.manifest_reader import get_hook_order, split_annotation
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
@@ -86,9 +88,13 @@ async def _wait_for_end(client: Client, hook: ManifestItem) -> bool:
 
 
 async def _has_scheduler(client: Client) -> bool:
-    with suppress(ApiError):
-        status: Any = await client.get("componentstatuses", "scheduler")
-        return any(each.status == "True" for each in status.conditions)
+    """Only a cluster in this process can tell. A ``Client`` would log that ComponentStatus is deprecated."""
+    if not hasattr(client.transport, "get_raw"):
+        with suppress(ApiError):
+            status = await TypedClient(client.transport, resources=client.resources).get(
+                ComponentStatus, "scheduler"
+            )
+            return any(each.status == "True" for each in status.conditions)
     return True
 
 

@@ -170,6 +170,7 @@ async def test_upgrade_hooks_run_once_for_each_change_and_install_hooks_never_ag
     assert first[1]["always"] != second[1]["always"]
     assert await start("b") == second
     assert "no longer in the manifests" not in caplog.text
+    assert "deprecated" not in caplog.text
 
 
 @pytest.mark.parametrize(

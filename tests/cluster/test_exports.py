@@ -85,9 +85,7 @@ def create_cluster(manifests, **settings):
 
 async def export(cluster, kinds=None):
     resources = cluster.client.resources.list_storage_version_resources()
-    kinds = kinds or [
-        each.group_resource for each in resources if "list" in each.verbs and each.kind != "Node"
-    ]
+    kinds = kinds or [each.group_resource for each in resources if "list" in each.verbs]
     return [to_dict(each) for kind in kinds for each in await cluster.client.list(kind)]
 
 
@@ -107,6 +105,9 @@ def test_a_whole_export_gives_the_same_workloads_with_new_addresses(paths):
     async def copy():
         async with create_cluster([read_product(each) for each in paths] or SHOP, **FOREIGN) as origin:
             before, objects = await summarize(origin), await export(origin)
+            objects += await export(
+                origin, ["componentstatuses", "nodes.metrics.k8s.io", "pods.metrics.k8s.io"]
+            )
         async with create_cluster(objects) as cluster:
             assert await summarize(cluster) == before
             for service in await cluster.client.list("services"):
@@ -136,6 +137,15 @@ def test_exported_pods_run_without_their_owners_and_nodes():
             assert (await summarize(cluster))[1] == running == 5
 
     run(copy())
+
+
+async def test_an_exported_node_without_a_kubelet_gets_no_pods():
+    async with Cluster(nodes=1) as origin:
+        (node,) = await export(origin, ["nodes"])
+    node["metadata"]["name"] = "far"
+    async with Cluster(nodes=0, manifests=[node, SHOP]) as cluster:
+        await cluster.advance("20s")
+        assert {each.spec.node_name for each in await cluster.client.list("pods")} == {""}
 
 
 def test_only_an_exported_service_loses_its_address_family_and_unusual_ports():

@@ -16,7 +16,9 @@ def read_stage(obj: Any) -> Stage:
     """Raises ValueError."""
     spec = ConfigFile({}).decode_subtree(to_json_tree(obj).get("spec"), ("spec",), StageSpec)
     for step in spec.all_steps:
-        for write in filter(None, (step.patch, step.apply)):
+        for write in (step.patch, step.apply):
+            if write is None:
+                continue
             if write.impersonation is not None:
                 raise ValueError("impersonation and statusPatchAs are not supported")
             check_template(write.template.strip(), OBJECT_FUNCTIONS)
