@@ -157,3 +157,15 @@ def test_only_an_exported_service_loses_its_address_family_and_unusual_ports():
     written = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "a"}, "spec": spec}
     items = read_manifests([written, written | {"metadata": {"name": "b", "uid": "1"}}])
     assert [each.tree["spec"] for each in items] == [spec, {"ports": [{}, {"nodePort": 30080}]}]
+
+
+async def test_a_data_directory_that_was_started_with_an_export_is_left_alone(tmp_path):
+    """Release 0.11.0 applied the pod with its node, which can't be removed afterwards."""
+    spec = {"nodeName": "node-0", "containers": [{"name": "web", "image": "web"}]}
+    applied = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": spec}
+    async with Cluster(data_dir=tmp_path, manifests=applied) as cluster:
+        before = await cluster.client.get("pod/web")
+    exported = applied | {"metadata": {"name": "web", "uid": "a", "resourceVersion": "7"}}
+    async with Cluster(data_dir=tmp_path, manifests=exported) as cluster:
+        after = await cluster.client.get("pod/web")
+    assert (after.metadata.uid, after.spec.node_name) == (before.metadata.uid, "node-0")
