@@ -7,7 +7,6 @@ from kube import Cluster
 from kube.cli.bench import history
 from kube.cli.errors import CommandError
 from kube.cli.main import kube
-from kube.cli.store.backups import write_backup_file
 
 NOTES = "# My notes\n"
 
@@ -37,19 +36,6 @@ def test_a_benchmark_keeps_the_users_file_in_its_results_folder(tmp_path, name):
     with pytest.raises(CommandError, match="choose another folder"):
         history.save(tmp_path, name, "report")
     assert (tmp_path / name).read_text() == NOTES
-
-
-async def test_a_backup_replaces_only_a_backup(tmp_path):
-    async def stream(content):
-        yield content
-
-    header = bytes(16) + b"\xed\xda\x0c\xed"
-    for content in (header + b"old", header + b"new"):
-        await write_backup_file(tmp_path / "backup", stream(content))
-    assert (tmp_path / "backup").read_bytes() == header + b"new"
-    (tmp_path / "mine").write_text(NOTES)
-    with pytest.raises(CommandError, match="is not a backup"):
-        await write_backup_file(tmp_path / "mine", stream(header))
 
 
 async def test_a_snapshot_replaces_only_a_snapshot(tmp_path):

@@ -8,6 +8,12 @@ from typing import Any
 
 import click
 
+from kube.actors.controller_accounts import (
+    NAMESPACE,
+    ServiceAccountTransport,
+    controllers_without_role_binding,
+    is_controller_manager,
+)
 from kube.actors.controller_manager import ControllerManager
 from kube.actors.elected import controller_subset_name
 from kube.actors.node.external_nodes import ExternalNodes
@@ -20,12 +26,6 @@ from kube.apiserver.pki import CertificateAuthority, KeyPair
 from kube.base.chance import SeededRandom
 from kube.base.wire import pem
 from kube.cli.components.component import Say, add_component_cli_options, load_connection, run_component
-from kube.cli.components.controller_accounts import (
-    NAMESPACE,
-    ServiceAccountTransport,
-    controllers_without_role_binding,
-    is_controller_manager,
-)
 from kube.cli.components.election import with_leader_election
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.leader_election import (

@@ -25,11 +25,12 @@ from kube.base.clock import Clock, SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
-from kube.cli.envtest.journal import StoreJournalFile
 from kube.cli.errors import CommandError, warn
 from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
 from kube.store.config import StoreConfig
+from kube.store.journal import StoreJournalFile
 from kube.store.local import LocalStore
+from kube.store.wal.disk import DataDirectoryError, DirectoryLockedError
 
 PREFIX: Final = "/registry"
 CONNECT_SECONDS: Final = 5.0
@@ -54,7 +55,12 @@ class JournaledEtcdStore:
                     self._listener.bind(SOCKET)
                     Path(SOCKET).chmod(0o600)
                 self._listener.listen(1024)
-        except OSError as error:
+        except DirectoryLockedError:
+            raise CommandError(
+                "--etcd-servers: another kube-apiserver uses this etcd, and two can't share their objects here: "
+                "stop it first, or run this suite with the real programs"
+            ) from None
+        except (DataDirectoryError, OSError) as error:
             raise CommandError(f"cannot use etcd's data directory {folder}: {error}") from None
 
     async def start_serving(self, store: LocalStore, clock: Clock) -> None:

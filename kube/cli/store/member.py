@@ -97,7 +97,7 @@ def member(log_level: str, **flags: Any) -> None:
     """
     exit_on_ctrl_c()
     require_etcd_dependencies()
-    from kube.cli.store.member_process import run_member  # noqa: PLC0415  # lazy import: needs the optional etcd dependencies
+    from kube.cli.store.member_flags import run_member  # noqa: PLC0415  # lazy import: needs the optional etcd dependencies
 
     logging.configure(level=log_level.upper())
     try:

@@ -1,19 +1,28 @@
 """``kube store snapshot``: saves, restores and describes backups, with the same commands and flags as etcdutl."""
 
 import json
+import os
+from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import Final
 
 import click
 
+from kube.actors.store_backup import backup_from_directory
 from kube.base import logging
+from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY, EXISTING_DATA_DIRECTORY
 from kube.cli.flags.options import is_flag_set
 from kube.cli.runner import run
-from kube.cli.store import backups
-from kube.etcd.backup.file import BackupError, backup_status
-from kube.etcd.urls import AddressError
+from kube.etcd.backup import restore as restoring
+from kube.etcd.backup.file import Backup, BackupError, backup_status, read_backup
+from kube.etcd.backup.save import backup_from_member, write_backup_file
+from kube.etcd.client.config import EtcdURLError, parse_url
+from kube.etcd.member.bootstrap import InitialClusterFlags
+from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
+from kube.etcd.urls import AddressError, parse_initial_cluster, parse_urls
+from kube.store.wal.directory import read_store_info
 from kube.store.wal.disk import DataDirectoryError
 
 DEFAULT_ENDPOINT: Final = "127.0.0.1:2379"
@@ -76,23 +85,80 @@ def save(  # noqa: PLR0917  # click passes the options as keyword arguments
         raise CommandError(f"{file} exists and is not a file: name another one")
     if salvage and member is None:
         raise click.UsageError("--salvage needs --data-dir and --member")
-    if data_dir is not None:
-        if is_flag_set("endpoint"):
-            raise click.UsageError(
-                "--endpoint is for a running store, --data-dir for a stopped one: give one of them"
-            )
-        wanted = backups.select_member_to_back_up(data_dir, member)
-        pieces = (
-            backups.backup_from_directory(data_dir)
-            if wanted is None
-            else backups.backup_from_member(data_dir, wanted, salvage=salvage)
+    if data_dir is not None and is_flag_set("endpoint"):
+        raise click.UsageError(
+            "--endpoint is for a running store, --data-dir for a stopped one: give one of them"
         )
-        run(backups.write_backup_file(file, pieces))
-    elif member is not None:
+    if data_dir is None and member is not None:
         raise click.UsageError("--member is only for --data-dir")
-    else:
-        run(backups.write_backup_file(file, backups.backup_from_endpoint(endpoint, cacert, cert, key)))
+    try:
+        if data_dir is None:
+            run(write_backup_file(file, _backup_from_endpoint(endpoint, cacert, cert, key)))
+        else:
+            _save_directory(file, data_dir, member, salvage=salvage)
+    except (BackupError, DataDirectoryError) as error:
+        raise CommandError(str(error)) from None
     click.echo(f"Snapshot saved at {file}")
+
+
+def _save_directory(file: Path, data_dir: Path, member: str | None, *, salvage: bool) -> None:
+    if member is not None and os.path.isdir(data_dir):  # noqa: PTH112  # os.path.isdir never raises
+        # A salvage must work without store.json.
+        try:
+            member_id = int(member, 16)
+        except ValueError:
+            raise CommandError(
+                f"--member {member!r}: give an ID, such as 1 for the directory member-1"
+            ) from None
+    elif (stored := read_store_info(data_dir)) is None:
+        raise CommandError(f"{data_dir} contains no store")
+    elif stored.standalone:
+        member_id = stored.members[0]
+    else:
+        run(write_backup_file(file, backup_from_directory(data_dir, len(stored.members))))
+        return
+    run(write_backup_file(file, backup_from_member(data_dir, member_id, salvage=salvage)))
+    click.echo(
+        f"Saved the data of member {member_id:x} only. Writes that only other members have are missing.",
+        err=True,
+    )
+    if salvage:
+        click.echo("If the member is damaged, the writes after the damage are missing too.", err=True)
+
+
+async def _backup_from_endpoint(
+    endpoint: str, cacert: str, cert: str, key: str
+) -> AsyncGenerator[bytes, None]:
+    """Yields the chunks of a running store's backup. Raises StoreError or CommandError."""
+    scheme, _, address = endpoint.rpartition("://")
+    if "," in endpoint:
+        raise CommandError(f"{endpoint} has more than one endpoint: name the one to save")
+    if scheme not in {"", "http", "https", "unix"}:
+        raise CommandError(
+            f"{endpoint} is not an endpoint: write HOST:PORT, http://HOST:PORT, https://HOST:PORT or "
+            "unix:///PATH"
+        )
+    if scheme == "https" and not cacert:
+        raise CommandError(f"{endpoint} is served with TLS: name its certificate authority with --cacert")
+    if scheme == "http" and cacert:
+        raise CommandError(f"{endpoint} is served without TLS: leave out --cacert or write https://")
+    try:
+        require_grpc_dependencies()
+        url = endpoint if scheme == "unix" else f"etcd://{address}"
+        config = parse_url(url, ca_file=cacert, cert_file=cert, key_file=key)
+    except (EtcdURLError, MissingGrpcDependencyError) as error:
+        raise CommandError(str(error)) from None
+    from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # lazy import: needs protobuf
+
+    try:
+        store = Etcd3Store(config, SystemClock())
+    except EtcdURLError as error:  # raised here if a certificate file can't be read
+        raise CommandError(str(error)) from None
+    try:
+        async for piece in store.snapshot():
+            yield piece
+    finally:
+        await store.aclose()
 
 
 # ---- status
@@ -245,13 +311,22 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     if bool(bump_revision) != mark_compacted:
         raise click.UsageError("--bump-revision and --mark-compacted must be given together")
     logging.configure(level="WARNING")
-    backup = backups.BackupSource(file, skip_hash_check, without_users, bump_revision)
     try:
+        peer_urls = parse_initial_cluster(initial_cluster) if initial_cluster else {}
         if initial_cluster:
-            urls = initial_advertise_peer_urls
-            backups.restore_member(backup, data_dir, name, initial_cluster, initial_cluster_token, urls)
+            given = initial_advertise_peer_urls
+            own = parse_urls(given) if given else peer_urls.get(name, ())
+            InitialClusterFlags(
+                name=name, members=peer_urls, token=initial_cluster_token, advertised=own
+            ).validate()
+        backup = read_backup(file, skip_hash_check=skip_hash_check)
+        _check_users(file, backup, without_users=without_users)
+        if bump_revision:
+            backup = restoring.bump_revision(backup, bump_revision)
+        if initial_cluster:
+            restoring.restore_member(backup, data_dir, name, peer_urls, initial_cluster_token)
         else:
-            backups.restore_local_store(backup, data_dir, int(replicas or 1))
+            restoring.restore_local_store(backup, data_dir, int(replicas or 1))
     except (BackupError, AddressError, DataDirectoryError) as error:
         raise CommandError(str(error)) from None
     except OSError as error:
@@ -263,3 +338,15 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
             "or restore with --bump-revision 1000000000 --mark-compacted.",
             err=True,
         )
+
+
+def _check_users(file: Path, backup: Backup, *, without_users: bool) -> None:
+    users = backup.contents.users
+    who = f"{users.users} users and {users.roles} roles"
+    if users.enabled and not without_users:
+        raise CommandError(
+            f"{file} comes from an etcd with authentication ({who}), which this store does not have: any client "
+            "that reaches it could read and write everything; add --without-users to restore it anyway"
+        )
+    if users.users or users.roles or users.enabled:
+        click.echo(f"Left out: {who}, which this store does not have", err=True)

@@ -1,19 +1,43 @@
-"""Builds the first snapshot of a store that is restored from a backup. As in etcd, the store gets new members
+"""Restores a store from a backup, which becomes its first snapshot. As in etcd, the store gets new members
 and a new cluster ID (see etcd's page "Disaster recovery").
 """
 
 import hashlib
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
+from kube.base.chance import SeededRandom
 from kube.etcd.backup.file import Backup, BackupError
 from kube.store.apply import StateSnapshot
+from kube.store.membership import build_initial_members, cluster_id, compute_member_id
 from kube.store.mvcc.kvstore import KVStore
 from kube.store.raft.messages import ConfState, Snapshot
+from kube.store.wal.directory import restore_store
 
 LAST_REVISION: Final = (1 << 63) - 1
 PRUNE_BATCH_SIZE: Final = 1_000_000
+
+
+def restore_local_store(backup: Backup, data_dir: Path, replicas: int) -> None:
+    """Restores a store whose members all run in one process. Raises DataDirectoryError."""
+    voters = tuple(range(1, replicas + 1))
+    initial = build_restored_snapshot(backup.contents.state, ConfState(voters))
+    restore_store(data_dir, voters, initial, SeededRandom.system())
+
+
+def restore_member(
+    backup: Backup, data_dir: Path, name: str, peer_urls: Mapping[str, tuple[str, ...]], token: str
+) -> None:
+    """Restores one member of a multi-process store. ``peer_urls`` is by name. Raises DataDirectoryError."""
+    members = build_initial_members(peer_urls, token)
+    voters = tuple(member.id for member in members)
+    initial = build_restored_snapshot(backup.contents.state, ConfState(voters), members=members)
+    cluster = restored_cluster_id(backup.digest, cluster_id(voters))
+    own_id = compute_member_id(peer_urls[name], token)
+    restore_store(data_dir, (own_id,), initial, SeededRandom.system(), cluster_id=cluster)
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:

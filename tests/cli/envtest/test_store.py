@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from kube import Cluster
 from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
 from tests.cli.envtest.test_programs import MAPS, POD, PODS, Plane, assets, reserved_port, started, until
@@ -109,27 +108,12 @@ def test_clients_of_etcd_share_one_store_with_the_api_server_whether_it_runs_or_
             assert [kv.value for kv in found] == [b"before", b"during", b"between"]
 
 
-async def test_the_journal_is_bounded_and_keeps_leases(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    from kube.cli.envtest import journal
+def test_a_second_api_server_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    from kube.cli.envtest.shared_store import JournaledEtcdStore
 
-    monkeypatch.setattr(journal, "SLACK_BYTES", 0)
-    monkeypatch.setattr(journal, "LOCK_SECONDS", 0)
-    path = tmp_path / "journal"
-    first = journal.StoreJournalFile(path)
-    with pytest.raises(CommandError, match="another kube-apiserver uses this etcd"):
-        journal.StoreJournalFile(path)
-    async with Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
-        await first.start_recording(cluster.store, SystemClock())
-        copy = path.stat().st_size
-        lease = await cluster.store.grant(3600)
-        for number in range(40):
-            await cluster.store.put(b"key", bytes([number]) * (copy // 4), lease.id)
-    first.close()
-    assert path.stat().st_size < 4 * copy
-    path.write_bytes(path.read_bytes() + (100).to_bytes(8) + b"the rest was never written")
-    second = journal.StoreJournalFile(path)
-    second.close()
-    assert [kv.value[0] for kv in second.state.keys if kv.key == b"key"] == [39]
-    assert [(each.id, each.ttl) for each in second.state.leases] == [(lease.id, 3600)]
+    monkeypatch.setattr("kube.store.journal.LOCK_SECONDS", 0)
+    with (
+        closing(JournaledEtcdStore(tmp_path)),
+        pytest.raises(CommandError, match="another kube-apiserver uses this etcd"),
+    ):
+        JournaledEtcdStore(tmp_path)

@@ -1,4 +1,4 @@
-"""Saves the in-memory store to a journal file in etcd's data directory, so that it survives a restart.
+"""Saves an in-memory store to a journal file, so that it survives a restart of ``kube envtest``'s programs.
 
 The file holds a snapshot of all keys, followed by changes. Acknowledged changes survive SIGKILL. They may not
 survive a power failure, because fsync is skipped for speed.
@@ -17,10 +17,10 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.process.file_locks import try_lock
 from kube.base.process.forks import close_descriptor
-from kube.cli.errors import CommandError
 from kube.store.kv import KeyValue, WatchBatch
 from kube.store.lease import LeaseSnapshot
 from kube.store.local import LocalStore
+from kube.store.wal.disk import DataDirectoryError, DirectoryLockedError
 
 SLACK_BYTES: Final = 64 << 20
 """The journal is rewritten when its size exceeds twice the snapshot size plus this many bytes."""
@@ -42,7 +42,7 @@ class JournalRecord(msgspec.Struct, array_like=True):
 
 class StoreJournalFile:
     def __init__(self, path: Path) -> None:
-        """Lock the journal, and load it into ``state`` if it exists. Raises CommandError, OSError."""
+        """Locks the journal, and loads it into ``state`` if it exists. Raises DataDirectoryError or OSError."""
         self._path = path
         self._lock = _acquire_file_lock(path.with_suffix(".lock"))
         self._file = -1
@@ -112,10 +112,7 @@ def _acquire_file_lock(path: Path) -> int:
             return file
         time.sleep(0.01)
     close_descriptor(file)
-    raise CommandError(
-        "--etcd-servers: another kube-apiserver uses this etcd, and two can't share their objects here: "
-        "stop it first, or run this suite with the real programs"
-    )
+    raise DirectoryLockedError(str(path.parent), 0)
 
 
 def _read_journal(path: Path) -> JournalRecord:
@@ -131,7 +128,7 @@ def _read_journal(path: Path) -> JournalRecord:
         keys.update((kv.key, kv) for kv in last.keys)
         leases.update((each.id, each) for each in last.leases)
     if last is None:
-        raise CommandError(f"{path} is damaged, or could not be written: give etcd an empty --data-dir")
+        raise DataDirectoryError(f"{path} is damaged, or could not be written: give etcd an empty --data-dir")
     alive = tuple(kv for _, kv in sorted(keys.items()) if kv.version and (not kv.lease or kv.lease in leases))
     held = sorted({kv.lease for kv in alive} - {0})
     return JournalRecord(last.time, last.revision, alive, tuple(leases[each] for each in held))

@@ -4,7 +4,6 @@ The user ``system:kube-controller-manager`` can read everything, but can write l
 accounts and their tokens. The behavior follows k8s.io/controller-manager/pkg/clientbuilder.
 """
 
-import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -16,6 +15,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
+from kube.base.unpatched import asyncio
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request
 from kube.client.kubeconfig.connection import Connection
