@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from kube.api.broken_pods import find_broken_containers
 from kube.api.helpers.images import parse_image_name
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
@@ -174,7 +175,7 @@ def _explain_waiting_container(
         text, advice = describe_termination(evidence, container, end)
         text = f"The container {name} has restarted {_format_repeat_count(status.restart_count)} and exits each time. Last time, {text}."
         return Finding(reason, text, advice, evidence.logs.get(name, ()))
-    if reason in ("", "ContainerCreating"):
+    if status not in find_broken_containers(evidence.pod):
         return _explain_container_creating(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from msgspec import Struct, field
 
+from kube.api.broken_pods import find_broken_containers
 from kube.api.readiness import is_ready
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.target import RUN_LABEL
@@ -117,15 +118,13 @@ class Pod(_Part, frozen=True):
         return self.status.init_container_statuses + self.status.container_statuses
 
     @property
-    def has_crashed(self) -> bool:
-        """Returns whether a container is down for a reason of its own, and not because its node was."""
-        states = (each.state.terminated or each.state.waiting for each in self.container_statuses)
-        return any(each and each.reason in ("Error", "OOMKilled", "CrashLoopBackOff") for each in states)
-
-    @property
     def is_completing(self) -> bool:
         """A pod that runs to completion is not Ready between the exits of its first and its last container."""
-        if self.spec.restart_policy == "Always" or self.status.phase == "Failed" or self.has_crashed:
+        if (
+            self.spec.restart_policy == "Always"
+            or self.status.phase == "Failed"
+            or find_broken_containers(self)
+        ):
             return False
         return any(each.state.terminated for each in self.status.container_statuses)
 
@@ -271,7 +270,7 @@ class PodTracker:
             record.is_broken = not record.was_disrupted and not self.can_lose_nodes
         if is_unready:
             record.obstacle = sys.intern(pod.status.message or pod.obstacle)
-            record.is_broken |= pod.has_crashed and not record.was_disrupted
+            record.is_broken |= bool(find_broken_containers(pod)) and not record.was_disrupted
         # A Job replaces its failed pod, and its copy is ready only if it completes in the end.
         is_retried = pod.status.phase == "Failed" and any(
             each.kind == "Job" for each in pod.metadata.owner_references

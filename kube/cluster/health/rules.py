@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import to_builtins
 
+from kube.api.broken_pods import find_broken_containers
 from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.helpers.resources import pod_requests, to_amounts
@@ -29,7 +30,6 @@ from kube.health.ledger import (
 WORKLOAD_KINDS: Final = (*ROLLOUT_KINDS, "Job", "CronJob")
 JOB_ATTEMPTS: Final = 3
 """A Job is meant to be retried, so it keeps failing only after this many failures."""
-_STARTING_REASONS: Final = ("", "ContainerCreating", "PodInitializing")
 _MUST_BE_TRUE: Final = (*HEALTH_CONDITIONS, "AbleToScale", "ScalingActive", "Progressing")
 _MUST_BE_FALSE: Final = (
     "Failed",
@@ -59,11 +59,12 @@ def measure_age(timestamp: Any, now: float) -> float:
 def find_container_trouble(pod: Pod, now: float, started_at: float) -> Trouble | None:
     """``started_at`` is the cluster's start, which restarts the containers of its previous run."""
     troubles = []
+    broken = find_broken_containers(pod)
     for each in (*pod.status.init_container_statuses, *pod.status.container_statuses):
         is_retried = pod.spec.restart_policy == "OnFailure" and each.restart_count + 1 < JOB_ATTEMPTS
         waiting = each.state.waiting
         is_expected = is_retried or _has_recycled_itself(pod, each)
-        if waiting is not None and waiting.reason not in _STARTING_REASONS:
+        if waiting is not None and each in broken:  # one that has only just exited is judged by its restarts
             limit = inf if is_expected and waiting.reason == "CrashLoopBackOff" else 0.0
             troubles.append(Trouble(f"the container {each.name} is in {waiting.reason}", limit=limit))
         elif trouble := _find_restart(each, now, started_at):
