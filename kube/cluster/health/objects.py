@@ -12,8 +12,10 @@ from kube.apiserver.loopback import ADMIN
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
 from kube.cluster.health import fights
+from kube.cluster.health.index import ObjectIndex
 from kube.cluster.health.interface import CheckedCluster
-from kube.cluster.health.review import LostReadiness, Review, TroubledPod, open_object_entry
+from kube.cluster.health.review import open_object_entry, review_objects
+from kube.cluster.health.workloads import LostReadiness, TroubledPod
 from kube.health.evidence import Evidence
 from kube.health.ledger import RECENT_SECONDS, RECOVERY_SECONDS, START_SECONDS, Ledger, WaitTracker, shorten
 from kube.sdk.client import Client
@@ -60,20 +62,18 @@ class ObjectChecker:
                 name in self._webhooks and entry.status == "unhealthy"
                 for (_, name), entry in ledger.entries.items()
             )
-            review = Review(
+            index = ObjectIndex(objects, clock.now(), self._started_at)
+            troubled, self._lost_readiness = await review_objects(
                 self._cluster,
                 self._evidence,
-                objects,
+                index,
                 own,
                 self._waits,
-                started_at=self._started_at,
+                self._lost_readiness,
                 has_failing_webhook=has_failing_webhook,
-                lost_readiness=self._lost_readiness,
             )
-            await review.run()
-            self._lost_readiness = review.lost_readiness
             await self._check_fights(own)
-            await self._explain_pods(review.troubled_pods)
+            await self._explain_pods(troubled)
             self._ledger = own
             self._valid_until = clock.monotonic() + sum(map(len, objects.values())) // _OBJECTS_PER_SECOND
         ledger.entries.update(self._ledger.entries)
