@@ -32,9 +32,12 @@ from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
+from tests.both_lists import move_to_init_containers
 from tests.clock import FakeClock
 from tests.counts import restoring_counts
+from tests.decoys import copy_to_other_namespace
 from tests.leftovers import assert_store_released, leaving_nothing
+from tests.round_trips import export_and_read
 
 ADMIN = UserInfo(username="admin", groups=("system:masters",))
 
@@ -157,7 +160,10 @@ def make_sink() -> type[Sink]:
 
 
 class Api(Server):
-    """All resources, with their own strategies and the default admission plugins."""
+    """All resources, with their own strategies and the default admission plugins.
+
+    Each written object gets a decoy. A pod that is forbidden must stay so if its containers become init containers.
+    """
 
     def __init__(self, factory: StorageFactory, table: ResourceTable, clock: Any, guard: Any = None) -> None:
         super().__init__(factory, table, clock, AdmissionChain())
@@ -170,6 +176,8 @@ class Api(Server):
         chain = default_chain(self.stores, ALLOW_ALL, clock=clock, chance=SeededRandom(4))
         self.verbs = VerbDispatcher(self.registry, ALLOW_ALL, chain, clock=clock, chance=SeededRandom(3))
         self.warnings: list[str] = []
+        self.has_decoys = True
+        self.created: dict[tuple[str, str, str], Any] = {}
 
     async def call(
         self, verb: Any, kind: type, name: str = "", body: Any = None, namespace: str = "default", **more: Any
@@ -189,10 +197,34 @@ class Api(Server):
             options=RequestOptions(**more),
         )
         self.warnings = []
-        result: Any = await self.verbs.call(request, user, self.warnings)
+        try:
+            result: Any = await self.verbs.call(request, user, self.warnings)
+        except ApiError as error:
+            if verb == "create" and error.code == 403 and self.has_decoys:
+                await self._check_refusal_of_init_containers(request, user)
+            raise
         if isinstance(result, ListResult):
             return [entry.object for entry in result.entries]
-        return result.status if isinstance(result, StatusResult) else result.object
+        if isinstance(result, StatusResult):
+            return result.status
+        if self.has_decoys:
+            await copy_to_other_namespace(self.stores, request, result.object)
+        # A namespace's later labels can decide whether its objects are accepted.
+        is_recorded = verb == "create" or (verb == "update" and kind is Namespace)
+        if is_recorded and row.stored and not subresource and not request.options.dry_run:
+            self.created[row.kind, request.namespace, result.object.metadata.name] = result.object
+        return result.object
+
+    async def _check_refusal_of_init_containers(self, request: Request, user: UserInfo) -> None:
+        if moved := move_to_init_containers(request.body):
+            dry_run = replace(request, body=moved, options=replace(request.options, dry_run=True))
+            with pytest.raises(ApiError, check=lambda error: error.code == 403):
+                await self.verbs.call(dry_run, user, [])
+
+    async def aclose(self) -> None:
+        await self.client.aclose()
+        await self.client_verbs.aclose()
+        await self.verbs.aclose()
 
     async def create(self, obj: Any, **more: Any) -> Any:
         return await self.call("create", type(obj), body=obj, **more)
@@ -214,14 +246,42 @@ def guard() -> None:
 
 @pytest.fixture
 async def bare_api(
-    guard: Any, factory: StorageFactory, table: ResourceTable, clock: FakeClock
+    request: pytest.FixtureRequest,
+    guard: Any,
+    factory: StorageFactory,
+    table: ResourceTable,
+    clock: FakeClock,
 ) -> AsyncIterator[Api]:
-    """The server as it starts: without a namespace."""
+    """The server as it starts: without a namespace. In the end, an export of what was created must load elsewhere."""
     api = Api(factory, table, clock, guard)
+    api.has_decoys = "no_decoys" not in request.keywords
     yield api
-    await api.client.aclose()
-    await api.client_verbs.aclose()
-    await api.verbs.aclose()
+    await api.aclose()
+    created = list(api.created.values())
+    # Many tests create only the objects of the fixture ``api``.
+    is_trivial = all(isinstance(each, Namespace | ServiceAccount) for each in created)
+    if not is_trivial and "no_round_trip" not in request.keywords:
+        await _load_into_another_server(created, table, clock)
+
+
+async def _load_into_another_server(created: list[Any], table: ResourceTable, clock: FakeClock) -> None:
+    """Without admission, because its verdict depends on the order of the test's steps."""
+    async with ActorSystem(clock=SystemClock(), rng=SeededRandom(9)) as system:
+        store = LocalStore(StoreConfig(), system.clock, SeededRandom(10))
+        await start_store_member_actors(system, store)
+        async with (
+            aclosing(store),
+            aclosing(StorageFactory(store, clock)) as factory,
+            aclosing(Api(factory, table, clock)) as other,
+        ):
+            # Other seeds than the first server's, so that the objects get other UIDs.
+            await other.verbs.aclose()
+            other.verbs = VerbDispatcher(
+                other.registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(11)
+            )
+            for each in export_and_read(created, table):
+                is_needed = isinstance(each, Namespace)
+                await other.create(each, namespace=each.metadata.namespace, dry_run=not is_needed)
 
 
 @pytest.fixture

@@ -34,6 +34,9 @@ def run_pods(fake, monkeypatch):
             fake.put(obj("Pod", "web-1", metadata, status=status), after=second)
         workloads = [{"name": "a", "manifest": tree or pod(), "count": 2}, *others]
         creates = [{"create": each["name"]} for each in workloads]
+        # A decoy: steps that concern no pod must change no verdict.
+        workloads.append({"name": "decoy", "manifest": obj("ConfigMap")})
+        creates += [{"create": "decoy"}, {"delete": "decoy"}]
         return run(Plan(save({"workloads": workloads, "steps": [*creates, *steps], **fields})))
 
     return run_pods

@@ -30,7 +30,7 @@ from kube.api.types.core_v1 import (
     Pod,
     PodCondition,
 )
-from kube.apimachinery.errors import ApiError, is_conflict
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.admission.chain import AdmissionChain
@@ -46,6 +46,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.initializers import INITIALIZERS
 from kube.simulation.loop import run
 from kube.store.local import LocalStore, StoreConfig
+from tests import decoys
 from tests.counts import restoring_counts
 from tests.leftovers import assert_store_released, leaving_nothing
 
@@ -73,7 +74,11 @@ class SteppedClock(SystemClock):
 
 
 class Cluster:
-    def __init__(self, system: ActorSystem, client: TypedClient, clock: SteppedClock) -> None:
+    def __init__(
+        self, system: ActorSystem, client: TypedClient, clock: SteppedClock, transport: LocalTransport
+    ) -> None:
+        """``client`` is the test's, which adds decoys. The controllers use ``transport``."""
+        self.transport = transport
         self.system = system
         self.client = client
         self.clock = clock
@@ -81,8 +86,7 @@ class Cluster:
 
     def run(self, *names: str) -> None:
         """Start these controllers, in one manager."""
-        transport = self.client.transport
-        make = partial(ControllerManager, transport, INITIALIZERS, controllers=names)
+        make = partial(ControllerManager, self.transport, INITIALIZERS, controllers=names)
         self.managers.append(self.system.spawn(make, name="controller-manager"))
 
     async def aclose(self) -> None:
@@ -147,7 +151,8 @@ class Cluster:
     async def all_ready(self, selector: str = "") -> None:
         for pod in await self.pods(selector):
             if not pod.status.conditions:
-                await self.ready(pod)
+                with ignoring_errors(is_not_found):  # a rollout may delete it meanwhile
+                    await self.ready(pod)
 
     async def events(self) -> list[tuple[str, str, str]]:
         """Type, reason and message, of all that was said."""
@@ -173,8 +178,8 @@ def clock() -> SteppedClock:
 
 
 @pytest.fixture
-async def cluster(clock: SteppedClock) -> AsyncIterator[Cluster]:
-    async with _running(clock) as cluster:
+async def cluster(request: pytest.FixtureRequest, clock: SteppedClock) -> AsyncIterator[Cluster]:
+    async with _running(clock, has_decoys="no_decoys" not in request.keywords) as cluster:
         yield cluster
 
 
@@ -192,7 +197,7 @@ def virtual(test: Callable[[Cluster], Awaitable[None]]) -> Callable[[], None]:
 
 
 @asynccontextmanager
-async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
+async def _running(clock: SteppedClock, *, has_decoys: bool = True) -> AsyncIterator[Cluster]:
     chance = SeededRandom(7)
     async with leaving_nothing(), ActorSystem(clock=clock, rng=chance) as system:
         store = LocalStore(StoreConfig(), clock, chance.fork("store"))
@@ -200,12 +205,15 @@ async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
         factory = StorageFactory(store, clock)
         table = build_builtin_resource_table()
         registry = Registry(table)
-        install_all_resources(registry, factory.storage, reviews=REVIEWS)
+        stores = install_all_resources(registry, factory.storage, reviews=REVIEWS)
         verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=chance.fork("api"))
         transport = LocalTransport(verbs, UserInfo(username="admin", groups=("system:masters",)))
         client = TypedClient(transport)
         await client.create(Namespace(metadata=ObjectMeta(name="default")))
-        cluster = Cluster(system, client, clock)
+        await client.create(Namespace(metadata=ObjectMeta(name=decoys.NAMESPACE)))
+        if has_decoys:
+            client = TypedClient(decoys.DecoyTransport(transport, stores))
+        cluster = Cluster(system, client, clock, transport)
         async with restoring_counts():
             yield cluster
             await cluster.remembers_what_is_there()

@@ -10,17 +10,18 @@ from kube.actors.controller_manager import ControllerManager, WaitSynced
 from kube.api.types.core_v1 import Event, Namespace
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
+from tests import decoys
 
 
 class Writes:
-    """A transport that remembers the writes which go through it."""
+    """A transport that remembers the writes which go through it, except those for decoys."""
 
     def __init__(self, inner: Any) -> None:
         self._inner = inner
         self.seen: list[Any] = []
 
     async def call(self, request: Any) -> Any:
-        if request.verb not in ("get", "list"):
+        if request.verb not in ("get", "list") and request.namespace != decoys.NAMESPACE:
             self.seen.append(request)
         return await self._inner.call(request)
 
@@ -72,7 +73,7 @@ async def start(
     cluster: Any, lag: dict[str, float] | None = None, **controllers: Callable[[Any], Any]
 ) -> Writes:
     """Run these controllers, by their names with underscores, and wait until their caches are there."""
-    writes = Writes(Lagging(cluster.client.transport, **(lag or {})))
+    writes = Writes(Lagging(cluster.transport, **(lag or {})))
     named = {name.replace("_", "-"): make for name, make in controllers.items()}
     manager = await cluster.system.start(lambda: ControllerManager(writes, named), name="controllers")
     cluster.managers.append(manager)

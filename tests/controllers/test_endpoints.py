@@ -174,7 +174,9 @@ async def test_leftover_endpoints_of_a_service_are_deleted(cluster):
     await cluster.client.create(Endpoints(metadata=ObjectMeta(name="theirs", namespace="default")))
     await start(cluster, endpoint=EndpointController)
     await cluster.until(gone(cluster, Endpoints, "left"))
-    assert [each.metadata.name for each in (await cluster.client.list(Endpoints)).items] == ["theirs"]
+    assert [
+        each.metadata.name for each in (await cluster.client.list(Endpoints, namespace="default")).items
+    ] == ["theirs"]
 
 
 CURRENT = build_desired_endpoints(service(), [], None, "")

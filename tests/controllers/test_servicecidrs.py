@@ -34,6 +34,7 @@ def test_a_range_is_needed_for_addresses_that_only_it_contains(others, ip, neede
     assert is_cidr_in_use(own, ranges, [service(ip)]) is needed
 
 
+@pytest.mark.no_decoys
 async def test_a_range_outlives_its_services(cluster):
     await start(cluster, service_cidr=ServiceCIDRController)
     find = held(cluster, ServiceCIDR, "more", None)

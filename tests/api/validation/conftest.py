@@ -8,14 +8,24 @@ from typing import Any
 import pytest
 
 from kube.api.validation import validate, validate_update
+from tests.both_lists import move_to_init_containers
 
 
 @pytest.fixture
 def faults(build) -> Callable[..., list[str]]:
-    """``faults(type, tree, changes)``: the errors of creating the changed object."""
+    """``faults(type, tree, changes)``: the errors of creating the changed object. Init containers must get the same."""
 
     def faults(cls: type, tree: Any, changes: Mapping[str, Any]) -> list[str]:
-        return [str(error) for error in validate(build(cls, tree, changes))]
+        obj = build(cls, tree, changes)
+        errors = [str(error) for error in validate(obj)]
+        if moved := move_to_init_containers(obj):
+            expected = [
+                each.replace("spec.containers[", "spec.initContainers[")
+                for each in errors
+                if "spec.containers[" in each
+            ]
+            assert {each for each in expected if each not in map(str, validate(moved))} == set()
+        return errors
 
     return faults
 

@@ -353,6 +353,7 @@ async def test_invalid_pod_security_labels_are_rejected(api):
     ]
 
 
+@pytest.mark.no_decoys
 async def test_evaluations_are_counted(api):
     metrics = Metrics()
     chain = default_chain(api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(1), metrics=metrics)

@@ -174,9 +174,7 @@ class Unsteady:
 
 async def test_a_budget_is_retried_after_a_repeated_identical_failure(cluster):
     """The failure is written once, so after the next one no change of the budget calls the controller again."""
-    make = partial(
-        ControllerManager, Unsteady(cluster.client.transport), INITIALIZERS, controllers=("disruption",)
-    )
+    make = partial(ControllerManager, Unsteady(cluster.transport), INITIALIZERS, controllers=("disruption",))
     cluster.managers.append(cluster.system.spawn(make, name="controller-manager"))
     await cluster.client.create(replace(budget(min_available=1), status=PodDisruptionBudgetStatus()))
 

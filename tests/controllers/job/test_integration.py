@@ -84,6 +84,7 @@ async def end(cluster, pod, code=0):
     return await cluster.set_pod(pod, phase=phase, container_statuses=(status,))
 
 
+@pytest.mark.no_decoys
 async def test_runs_to_completion(running):
     created = await running.client.create(job(completions=3, parallelism=2))
     pods = await live(running, 2)
@@ -238,7 +239,7 @@ async def test_pods_that_the_success_policy_stops_have_not_failed_though_the_job
             Job, "work", {"metadata": {"labels": {"other": "1"}}}, namespace="default", type="merge"
         )
 
-    interfering = Interfering(cluster.client.transport, chosen, change)
+    interfering = Interfering(cluster.transport, chosen, change)
     manager = cluster.system.spawn(
         lambda: ControllerManager(interfering, INITIALIZERS, controllers=("job",)), name="controller-manager"
     )

@@ -37,7 +37,7 @@ class Metered:
 
     async def call(self, request):
         if request.resource.group != "metrics.k8s.io":
-            return await self.cluster.client.transport.call(request)
+            return await self.cluster.transport.call(request)
         self.asked += 1
         if self.cpu is None:
             raise generic_server_response(404, "")
@@ -49,7 +49,7 @@ class Metered:
         )
 
     async def watch(self, request, sink):
-        return await self.cluster.client.transport.watch(request, sink)
+        return await self.cluster.transport.watch(request, sink)
 
 
 async def start(cluster, cpu=None):

@@ -1,5 +1,6 @@
 """The controller attachdetach asks CSI drivers for attachments, here with a test in the place of their attacher."""
 
+import pytest
 from claims import RWO, RWX, claim, user, volume
 from msgspec.structs import replace
 from running import start
@@ -385,6 +386,7 @@ async def test_a_driver_attaches_volumes_of_the_old_plugin_that_it_serves_now(cl
     await attached(cluster, "a", "kubernetes.io/csi/ebs.csi.aws.com^vol-1")
 
 
+@pytest.mark.no_decoys
 async def test_disks_that_pods_name_themselves_are_attached_and_detached(cluster):
     for name in ("a", "b"):
         await cluster.node(name)

@@ -1,5 +1,6 @@
 """The condition Unused of a bound claim follows the pods that need it."""
 
+import pytest
 from claims import claim, user, volume
 from msgspec.structs import replace
 
@@ -7,6 +8,7 @@ from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.apimachinery.meta.accessor import find_condition
 
 
+@pytest.mark.no_decoys
 async def test_a_bound_claim_says_whether_a_pod_needs_it(cluster):
     client = cluster.client
 

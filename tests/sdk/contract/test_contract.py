@@ -3,13 +3,13 @@
 import asyncio
 import inspect
 from contextlib import AsyncExitStack
-from itertools import combinations, product
 
 import pytest
 import pytest_asyncio
 
 import kube
 from kube.testing import BlockingClient
+from tests.option_pairs import cases
 from tests.sdk.contract.expected import EXPECTED, name_case, summarize
 from tests.sdk.contract.rows import ROWS
 from tests.sdk.contract.ways import WAYS
@@ -19,18 +19,6 @@ METHODS = {
     for name, method in inspect.getmembers(kube.Client, inspect.isroutine)
     if not name.startswith("_")
 }
-
-
-def cases(options):
-    """No option, each value of each option, and each pair of values of two options. The keys are their descriptions."""
-    return {
-        tuple(zip(names, indexes, strict=True)): {
-            name: options[name][index] for name, index in zip(names, indexes, strict=True)
-        }
-        for size in (0, 1, 2)
-        for names in combinations(options, size)
-        for indexes in product(*(range(len(options[name])) for name in names))
-    }
 
 
 def _differences(found, expected, path):

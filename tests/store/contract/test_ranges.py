@@ -1,11 +1,14 @@
 """Ranges, puts and deletions (etcd's API reference, ``KV``)."""
 
+from math import inf
+from operator import attrgetter
 from typing import Any
 
 import pytest
 
 from kube.store.errors import CompactedError, EmptyKeyError, FutureRevisionError
 from kube.store.kv import ALL_KEYS_END, KeyValue, SortOrder, SortTarget
+from tests.option_pairs import cases
 from tests.store.contract.conftest import World
 
 ASCEND, DESCEND = SortOrder.ASCEND, SortOrder.DESCEND
@@ -101,6 +104,49 @@ async def test_filters_by_revision_leave_the_count_alone(world: World) -> None:
     for flags, keys in cases:
         result = await world.store.range(*world.all, **flags)
         assert (short(world, result.kvs), result.count) == (keys, 3), flags
+
+
+SORT_FIELDS = {
+    SortTarget.KEY: "key",
+    SortTarget.VALUE: "value",
+    SortTarget.MOD: "mod_revision",
+    SortTarget.CREATE: "create_revision",
+}
+
+
+def predict_range(kvs: tuple[KeyValue, ...], options: dict[str, Any]) -> tuple[list[bytes], int, bool]:
+    """Filters, sorts and limits all keys in plain steps. Returns the keys, ``count`` and ``more``."""
+    found = [] if options.get("count_only") else list(kvs)
+    for name in ("mod_revision", "create_revision"):
+        least, most = options.get(f"min_{name}", 0), options.get(f"max_{name}", inf)
+        found = [kv for kv in found if least <= getattr(kv, name) <= most]
+    limit = options.get("limit", len(kvs))
+    if options.keys() == {
+        "limit",
+        "sort_target",
+    }:  # without an order, etcd reads only one key beyond the limit
+        found = found[: limit + 1]
+    field = SORT_FIELDS[options.get("sort_target", SortTarget.KEY)]
+    found.sort(key=attrgetter(field), reverse=options.get("sort_order") is DESCEND)
+    return [kv.key for kv in found[:limit]], len(kvs), len(found) > limit
+
+
+async def test_every_pair_of_options_gives_what_plain_steps_give(world: World) -> None:
+    start = await fill(world)
+    options = {
+        "revision": [start + 5],
+        "limit": [1, 2],
+        "keys_only": [True],
+        "count_only": [True],
+        "sort_order": [ASCEND, DESCEND],
+        "sort_target": list(SORT_FIELDS),
+        **{f"{end}_{name}_revision": [start + 3] for end in ("min", "max") for name in ("mod", "create")},
+    }
+    stored = {each: (await world.store.range(*world.all, revision=each)).kvs for each in (0, start + 5)}
+    for case in cases(options).values():
+        result = await world.store.range(*world.all, **case)
+        found = [kv.key for kv in result.kvs], result.count, result.more
+        assert found == predict_range(stored[case.get("revision", 0)], case), case
 
 
 async def test_the_past_can_be_read(world: World) -> None:

@@ -83,6 +83,7 @@ async def test_a_cluster_ip_outside_the_service_cidr_is_rejected(api):
     )
 
 
+@pytest.mark.no_round_trip
 async def test_a_ready_service_cidr_provides_cluster_ips_too(api):
     made = await api.create(
         ServiceCIDR(metadata=ObjectMeta(name="more"), spec=ServiceCIDRSpec(cidrs=("203.0.113.0/24",)))
@@ -189,6 +190,7 @@ async def test_a_service_whose_last_finalizer_goes_with_its_status_leaves_nothin
     assert left.metadata.deletion_timestamp
 
 
+@pytest.mark.no_round_trip
 async def test_an_address_that_a_user_has_reserved_is_given_to_no_service(api):
     async def add(name, cidr, is_ready):
         made = await api.create(
@@ -370,6 +372,7 @@ async def other(store, table, clock, api):
     await factory.aclose()
 
 
+@pytest.mark.no_decoys
 async def test_servers_of_one_store_allocate_each_value_once(api, other):
     port = ServicePort(port=80, node_port=30003)
     made = await api.create(service("a", port, type="NodePort"))
