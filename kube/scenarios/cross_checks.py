@@ -3,6 +3,7 @@
 None of this uses the scheduler, so it finds errors in the simulation and in the code that reads its results.
 """
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
 from itertools import accumulate
@@ -56,9 +57,11 @@ def count_needed_nodes(rooms: Sequence[Amounts], pods: Iterable[Pod]) -> tuple[i
         add_amounts(wanted, _requests_with_slot(pod))
     bounds = []
     for name, amount in wanted.items():
-        sums = list(accumulate(sorted((room.get(name, 0) for room in rooms), reverse=True), initial=0))
+        largest_first = sorted((room.get(name, 0) for room in rooms), reverse=True)
+        room_of_first_nodes = list(accumulate(largest_first, initial=0))
         # A node of a dump can hold more than it lists, for example after a device has failed.
-        bounds.append((sum(each < min(amount, sums[-1]) for each in sums), name))
+        to_cover = min(amount, sum(largest_first))
+        bounds.append((bisect_left(room_of_first_nodes, to_cover), name))
     return max(bounds, key=lambda bound: (bound[0], bound[1] != "pods"), default=(0, ""))
 
 

@@ -9,7 +9,9 @@ from kube.apimachinery import quantity, time
 def parse_quantity(value: str | float) -> Decimal:
     """Returns the exact amount of a quantity such as ``"512Mi"`` or ``"250m"``. Raises ValueError."""
     nano = quantity.parse_quantity(quantity.Quantity(value))
-    return Decimal(f"{Decimal(f'{nano}e-9'):f}".rstrip("0"))
+    # Decimal's arithmetic would round to 28 digits, but its constructor is exact.
+    fixed_point = format(Decimal(f"{nano}e-9"), "f")
+    return Decimal(fixed_point.rstrip("0"))
 
 
 def parse_duration(value: str) -> timedelta:

@@ -1,4 +1,13 @@
-"""Runs the operator and the test once on a dedicated cluster, by executing the commands of ``TrialStateMachine``."""
+"""Runs the operator and the test once, on a new cluster that is restored from the setup's snapshot.
+
+``TrialStateMachine`` makes the decisions. The loop in ``run`` tells it the state of both programs, and executes the
+command that it returns. Most often that is to wait one tick, which counts for less while anything is busy.
+``RequestInterceptor`` sees every request, records the operator's, and injects at most one planned fault.
+
+A trial without a fault is a baseline. Whenever a later trial has been quiet for a while, its objects are compared with
+the baselines'. A difference counts only if it outlasts a longer wait, because the operator may be backing off. A test
+that cleans up would erase the evidence, so its deletions are held back for such a comparison (a checkpoint).
+"""
 
 import asyncio
 import secrets

@@ -1,8 +1,13 @@
 """One member of the store. It ties together Raft, its storage, the transport and the state machine.
 
-``Member.handle`` processes inputs and never blocks. If it returns True, the caller must await
-``fsync_and_resume_member``. That call syncs the disk or restores a large snapshot. Inputs that arrive
-meanwhile share the next disk sync.
+``Member.handle`` gives Raft a batch of inputs, and then works off Raft's output (``Ready``) in a fixed order: persist,
+send, apply. So no vote or acknowledgement leaves before it is on disk. Two things may go first: a leader's new
+entries, which followers then write in parallel, and committed entries that are on disk already. Applying notifies
+the watches before it responds to the writers.
+
+That work is a generator, so ``handle`` never blocks. In memory, it usually runs to its end at once. It pauses for a
+disk sync, a large snapshot or a long run of entries. ``handle`` then returns True, and the caller must await
+``fsync_and_resume_member``. Inputs that arrive meanwhile form the next batch, and share one sync.
 """
 
 import random

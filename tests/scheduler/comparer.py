@@ -115,4 +115,21 @@ def _queue(queue: SchedulingQueue, waiting: Mapping[str, Pod]) -> Iterator[str]:
             yield f"{_named(pod)} waits and is not queued"
         elif known[uid].pod.metadata.resource_version != pod.metadata.resource_version:
             yield f"{_named(pod)} is queued as it was before"
-    yield from queue.find_inconsistencies()
+    yield from find_inconsistencies(queue)
+
+
+def find_inconsistencies(queue: SchedulingQueue) -> Iterator[str]:
+    """Yields inconsistencies in the queue: pods that would never be scheduled, and wrong counts."""
+    heaps = (queue._active, queue._failed, queue._backoff)
+    tickets = {ticket for heap in heaps for ticket in heap.tickets()}
+    counts = dict.fromkeys(SubQueueName, 0)
+    for uid, queued in queue._pods.items():
+        counts[queued.place] += 1
+        if queued.place in (SubQueueName.ACTIVE, SubQueueName.BACKOFF):
+            is_there = queued.ticket in tickets
+        else:
+            is_there = (queued.place is SubQueueName.UNSCHEDULABLE) == (uid in queue._unschedulable)
+        if not is_there:
+            yield f"pod {uid} is {queued.place.value} and would never be tried"
+    if counts != queue.counts:
+        yield f"the queue counts {queue.counts}, should be {counts}"

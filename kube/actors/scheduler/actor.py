@@ -1,7 +1,13 @@
 """The scheduler actor: watches pods and nodes, chooses nodes with ``kube.scheduler``, and binds the pods.
 
-It yields to the event loop after each time slice, and binds many pods concurrently. After a restart, unbound
-pods are scheduled again.
+Each batch of messages first updates the core's cache and queue. Then the core decides on pods until the queue is
+empty, the time slice ends, or too many pods wait to be bound. If the slice has ended, the actor sends itself a
+message, so it sees new changes before it continues. It decides nothing while an informer is syncing, and a plugin
+may start one at any time.
+
+A decision never waits for the API. The core assumes that the pod is on its node, and ``binding`` and ``writes`` send
+the requests in other tasks. If a binding fails, the core forgets the assumption and queues the pod again. Only a call
+to an extender holds up the following pods. After a restart, all unbound pods are scheduled again.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence

@@ -104,7 +104,10 @@ def _to_comparable_nano_units(amount: Quantity, field: Field) -> int:
     nano = parse_quantity(amount)
     if "DRAFractionalCapacityRange" in field.features:
         return nano
-    return nano + -nano % NANO if nano > 0 else nano - nano % NANO
+    units, rest = divmod(nano, NANO)  # this rounds down, which is away from zero for a negative amount
+    if nano > 0 and rest:
+        units += 1
+    return units * NANO
 
 
 def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:

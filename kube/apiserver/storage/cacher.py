@@ -1,9 +1,14 @@
 """The watch cache of one resource, in front of its storage (k8s.io/apiserver/pkg/storage/cacher).
 
-The cache starts lazily. It receives every change through a single store watch (``store_follower``), and
-``Cacher._dispatch_watch_batch`` forwards the change to all watchers of the resource.
+Writes bypass the cache, and come back through a single store watch, which ``store_follower`` starts on demand.
+Each batch from it updates the objects and their history (``watch_cache``), and goes on to ``watchers``. Nothing is
+awaited in between, so the cache always shows exactly one revision.
 
-Lists come from the cache once it has reached the store's revision (KEP-2340).
+- A GET without a resourceVersion and a list at an exact revision, such as a later page, read the store.
+- A list without a resourceVersion waits until the cache has reached the store's revision (KEP-2340). If that takes
+  too long, it reads the store. Other reads wait for the revision that they name.
+- A watch is registered before it gets its initial events, so that it misses no change. If it starts before the
+  cache's history, ``HistoryReader`` reads the gap from the store.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,14 @@
-"""Deletes objects whose owners were deleted. Modelled on pkg/controller/garbagecollector and the "Garbage
-Collection" documentation.
+"""Deletes objects whose owners were deleted. Modelled on pkg/controller/garbagecollector.
 
-The caches may be stale, so every write has a UID precondition.
+Watch events maintain a graph of owners and dependents (``graph``), which names the UIDs to look at. A reconcile
+takes one step for one object. The watch event of that write queues the next, so a deletion cascades level by level.
+
+- An owner with the finalizer ``orphan`` loses it once its references are removed from its dependents.
+- An owner with ``foregroundDeletion`` loses it once no dependent blocks it.
+- Any other object is deleted if all of its owners are gone or wait for it. Otherwise it only loses those references.
+
+Each kind has its own watch, so a dependent can arrive before its owner. An owner that no cache holds therefore
+counts as gone only if the server says so. The caches may also be stale, so every write has a UID precondition.
 """
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence

@@ -107,9 +107,6 @@ class PodNetwork:
             self._fixed_ports[port] = pod
         return self._fixed_ports.get(port) is pod
 
-    def get_port_holder(self, port: int) -> ProgramPod | None:
-        return self._fixed_ports.get(port)
-
     def describe_port_conflict(self, port: int) -> str:
         holder = self._fixed_ports.get(port)
         if holder is not None and holder.spec is not None:

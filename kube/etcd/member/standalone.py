@@ -1,8 +1,14 @@
 """Handles client requests in a process that runs one store member, whose peers run elsewhere.
 
-Proposals are forwarded to the leader and complete when the local member applies them. A linearizable read
-waits until the local member has applied the leader's read index. Watches are served by the local member, even
-if it is a follower.
+Any member accepts any request, and watches are served locally. The other requests reach the leader in three ways:
+
+- A proposal is forwarded in a batch. The leader replies only with its place in the log, and the proposal completes
+  when the local member applies that entry. Without a leader, proposals wait for one.
+- A linearizable read asks for the leader's commit index, and waits until the local member has applied that far.
+- What only the leader knows, such as a lease's remaining time, is a ``Question``. Those are safe to repeat.
+
+Only the member's actor may change Raft's state. So this class puts its requests into that mailbox, and gives the
+member handlers for them (``start_member``).
 """
 
 import random

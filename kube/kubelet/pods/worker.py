@@ -1,7 +1,14 @@
-"""Runs the lifecycle of one pod on a node. Each worker is a plain object owned by the kubelet actor.
+"""Runs the lifecycle of one pod on a node (pkg/kubelet/pod_workers.go). The kubelet actor owns the workers.
 
-Semantics: pkg/kubelet/pod_workers.go. A pod passes through the stages syncing, terminating and terminated, in
-that order.
+    ADMISSION -> SYNC -> TERMINATING -> TERMINATED      (a rejected pod skips the middle two)
+
+A worker has no queue. A watch event, a timer or finished background work only sets ``_dirty``, and one task syncs
+until that stays clear. Each sync starts from the latest pod, so missing an intermediate version does no harm. Slow
+work, such as stopping containers, runs in other tasks, so that a sync can still react to a shorter grace period.
+
+The worker's own status writes come back through the watch. It keeps the newer of a response and an event, and
+syncs for a status only if that differs from what it wrote. A pod that has run gets its terminal phase only after its
+containers have stopped, because the scheduler then gives its resources to other pods.
 """
 
 from collections.abc import Coroutine, Iterator

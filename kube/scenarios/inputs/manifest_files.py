@@ -28,7 +28,7 @@ def read_manifests(
     manifests: Mapping[config_files.Path, Manifest],
     folder: Path,
     table: ResourceTable,
-    mistake: FieldErrorFactory,
+    build_error: FieldErrorFactory,
 ) -> tuple[dict[config_files.Path, ObjectPairs], list[str]]:
     """Returns the objects, keyed by the scenario field that names their manifest. Also returns the custom
     kinds that were skipped for lack of a CRD.
@@ -36,43 +36,44 @@ def read_manifests(
     Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
     """
     items = {
-        place: list(iter_manifest_items(given, place, folder, mistake)) for place, given in manifests.items()
+        field_path: list(iter_manifest_items(value, field_path, folder, build_error))
+        for field_path, value in manifests.items()
     }
-    for place, item in (each for found in items.values() for each in found):
+    for field_path, item in (each for found in items.values() for each in found):
         if item.tree.get("kind") == "CustomResourceDefinition":
-            register_crd_resources(table, [decode_item(item, place, table, mistake)])
+            register_crd_resources(table, [decode_item(item, field_path, table, build_error)])
     groups = {row.group for row in (*table, *build_builtin_resource_table({"api/all": True}))}
     undefined: list[str] = []
     objects: dict[config_files.Path, ObjectPairs] = {}
-    for whole, found in items.items():
+    for manifest_path, found in items.items():
         pairs = []
-        for place, item in found:
+        for field_path, item in found:
             version, kind = item.type
             if "." in (group := version.rpartition("/")[0]) and group not in groups:
                 undefined.append(f"{kind} of {version}")
             else:
-                pairs.append((item.tree, decode_item(item, place, table, mistake)))
-        objects[whole] = tuple(pairs)
+                pairs.append((item.tree, decode_item(item, field_path, table, build_error)))
+        objects[manifest_path] = tuple(pairs)
     return objects, undefined
 
 
 def iter_manifest_items(
-    given: Manifest | bytes,
-    place: config_files.Path,
+    value: Manifest | bytes,
+    field_path: config_files.Path,
     folder: Path,
-    mistake: FieldErrorFactory,
+    build_error: FieldErrorFactory,
     **options: Any,
 ) -> Iterator[tuple[config_files.Path, sources.ManifestItem]]:
     """Yields each object of the manifest with its field path in the scenario. ``options`` are the reader's."""
-    if isinstance(given, str) and not manifest_reader.is_url(given):
-        written: list[tuple[config_files.Path, Any]] = [(place, folder / given)]
-    elif isinstance(given, list):
-        written = [((*place, index), tree) for index, tree in enumerate(given)]
-        if not written:
-            raise mistake(place, "it has no objects")
+    if isinstance(value, str) and not manifest_reader.is_url(value):
+        inputs: list[tuple[config_files.Path, Any]] = [(field_path, folder / value)]
+    elif isinstance(value, list):
+        inputs = [((*field_path, index), tree) for index, tree in enumerate(value)]
+        if not inputs:
+            raise build_error(field_path, "it has no objects")
     else:
-        written = [(place, given)]
-    for inner, source in written:
+        inputs = [(field_path, value)]
+    for item_path, source in inputs:
         is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
         try:
             with warnings.catch_warnings():
@@ -83,16 +84,19 @@ def iter_manifest_items(
                     {"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source, **options
                 )
         except OSError as error:
-            raise mistake(inner, manifest_reader.describe_read_error(error)) from None
+            raise build_error(item_path, manifest_reader.describe_read_error(error)) from None
         except ApiError as error:
-            raise mistake(inner, error.message) from None
+            raise build_error(item_path, error.message) from None
         if not found and isinstance(source, Path):
-            raise mistake(inner, f"{source} has no objects")
-        yield from ((inner, item) for item in found)
+            raise build_error(item_path, f"{source} has no objects")
+        yield from ((item_path, item) for item in found)
 
 
 def decode_item(
-    item: sources.ManifestItem, place: config_files.Path, table: ResourceTable, mistake: FieldErrorFactory
+    item: sources.ManifestItem,
+    field_path: config_files.Path,
+    table: ResourceTable,
+    build_error: FieldErrorFactory,
 ) -> Any:
     try:
         obj = (
@@ -101,14 +105,15 @@ def decode_item(
             else manifest.decode_json_manifest(serializer.encode(item.tree), table)[0]
         )
     except ApiError as error:
-        raise mistake(place, error.message) from None
+        raise build_error(field_path, error.message) from None
     except ValueError as error:
-        raise mistake((*place, *_field_path_from_error(error)), str(error)) from None
-    if wrong := find_invalid_annotation(obj, place):
+        raise build_error((*field_path, *_field_path_from_error(error)), str(error)) from None
+    if invalid := find_invalid_annotation(obj, field_path):
+        annotation_path, message = invalid
         if item.place is None:
-            raise mistake(*wrong)
-        who = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
-        raise mistake(place, f"{item.place.name}: {who}: {wrong[0][-1]}: {wrong[1]}")
+            raise build_error(annotation_path, message)
+        owner = f"{obj.kind} {obj.metadata.name or obj.metadata.generate_name}"
+        raise build_error(field_path, f"{item.place.name}: {owner}: {annotation_path[-1]}: {message}")
     return obj
 
 

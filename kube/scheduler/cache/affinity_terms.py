@@ -217,10 +217,6 @@ class AffinityTermIndex:
         candidates = [self.assigned[name] for name in self._index.find_candidates(pod.metadata.labels)]
         return [placed for placed in candidates if self.matches_pod(placed.term, pod)]
 
-    def count_pods_per_term_set_on_node(self, row: int) -> dict[Key, int]:
-        """Counts the pods on the node at index ``row``, grouped by their affinity terms. This scans all terms."""
-        return {key: rows[row] for key, rows in self._rows.items() if row in rows}
-
 
 def _iter_assigned_terms(
     terms: PodAffinityTerms, rows: Mapping[int, int]

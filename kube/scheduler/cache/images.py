@@ -23,10 +23,6 @@ class NodeImageIndex:
     def get(self, name: str) -> ImageState | None:
         return self._states.get(name)
 
-    def image_names_on_node(self, row: int) -> set[str]:
-        """Returns the names of the images on the node at index ``row``. This scans all images of all nodes."""
-        return {name for name, state in self._states.items() if row in state.rows}
-
     def update_node(self, row: int, old: Sequence[ContainerImage], new: Sequence[ContainerImage]) -> None:
         states = self._states
         kept = {name for image in new for name in image.names}

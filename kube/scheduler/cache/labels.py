@@ -80,12 +80,6 @@ class LabelColumns:
         """Returns the labels of the node at index ``row``. This is slow, because it scans every label key."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
-    def read_node_labels_from_arrays(self, row: int) -> dict[str, str | None]:
-        """Returns the labels of the node at index ``row``, read from the NumPy arrays. Used to check that the
-        arrays agree with ``labels_on_node``.
-        """
-        return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
-
     def column(self, key: str) -> LabelColumn:
         column = self._columns.get(key)
         if column is None:

@@ -93,13 +93,3 @@ class PodCountsByLabels:
             number = len(rows)
             counts[np.fromiter(rows, np.int64, number)] += np.fromiter(rows.values(), np.int64, number)
         return counts
-
-    def pod_counts_on_node(self, row: int) -> dict[Any, int]:
-        """Counts the pods on the node at index ``row``, grouped by namespace, labels and deletion state. This
-        scans all groups.
-        """
-        return {
-            (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]
-            for group in self
-            if row in group.rows
-        }

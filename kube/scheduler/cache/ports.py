@@ -39,13 +39,6 @@ class PortColumns:
         for key, column in self._columns.items():
             self._columns[key] = np.concatenate([column, np.zeros(capacity - len(column), np.int64)])
 
-    def port_counts_on_node(self, row: int) -> dict[HostPort, int]:
-        """Returns the number of pods that use each host port on the node at index ``row``."""
-        return {port: count for port, column in self._columns.items() if (count := column.item(row))}
-
-    def total_count_by_host_port(self) -> dict[HostPort, int]:
-        return dict(self._totals)
-
     def conflicting_port_counts_by_node(self, port: HostPort) -> list[Counts]:
         """Returns one array for each host port that conflicts with ``port``. Each array counts the pods on
         each node that use the conflicting port. ``port`` is free on the nodes where every count is 0.

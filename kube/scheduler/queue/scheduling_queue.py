@@ -285,22 +285,6 @@ class SchedulingQueue:
         flush = oldest.timestamp + MAX_UNSCHEDULABLE_SECONDS
         return flush if end is None else min(end, flush)
 
-    def find_inconsistencies(self) -> Iterator[str]:
-        """Yields inconsistencies in the queue: pods that would never be scheduled, and wrong counts."""
-        heaps = (self._active, self._failed, self._backoff)
-        tickets = {ticket for heap in heaps for ticket in heap.tickets()}
-        counts = dict.fromkeys(SubQueueName, 0)
-        for uid, queued in self._pods.items():
-            counts[queued.place] += 1
-            if queued.place in (ACTIVE, BACKOFF):
-                is_there = queued.ticket in tickets
-            else:
-                is_there = (queued.place is UNSCHEDULABLE) == (uid in self._unschedulable)
-            if not is_there:
-                yield f"pod {uid} is {queued.place.value} and would never be tried"
-        if counts != self.counts:
-            yield f"the queue counts {self.counts}, should be {counts}"
-
     def _requeue(self, queued: QueuedPod, why: str, now: float, *, at_once: bool = False) -> None:
         if not queued.attempts:
             queued.began = now

@@ -1,4 +1,13 @@
-"""Non-blocking TCP sockets in memory, with the methods that asyncio calls. Errors and timeouts are those of Linux."""
+"""Non-blocking TCP sockets in memory, with the methods that asyncio calls. Errors and timeouts are those of Linux.
+
+A connection is two ``ConnectedSocket``s that point at each other. Each has a queue of sent segments (data, FIN or
+RST) with their times of arrival, and one timer for the first. There are no sequence numbers or acknowledgements: the
+queue keeps the order, and reading opens the sender's window at once.
+
+Loss is decided when a segment arrives. If the path is cut then, the whole queue waits and is retried with Linux's
+backoff, until it gets through or the sender fails with ETIMEDOUT. A host that loses power sends nothing, so its peer
+notices only by sending data or a keepalive probe. No descriptor is real, so ``Watcher`` stands in for the selector.
+"""
 
 import asyncio
 import errno

@@ -1,8 +1,12 @@
-"""Watches on a keyspace, like etcd's ``watchableStore``. A watch receives past changes and then new ones, in
-batches.
+"""Watches on a keyspace, like etcd's ``watchableStore``. Each gets every change in its range once, and in order.
 
-Watches on the same range form a group, so each change is converted to an event only once. A large group of
-delay-tolerant (``patient``) watches gets its events later, so that writers need not wait.
+A new watch reads the history by itself. When it reaches the current revision, it joins the group of watches with the
+same range and filters. From then on, each applied change becomes one event, which is appended to ``pending`` of every
+matching group. After a batch of requests, a group's events go to all of its watches as one shared batch.
+
+A large group of delay-tolerant (``patient``) watches would hold up the writers. It goes into ``crowds`` instead, and
+is served a few watches at a time, while newer events collect for its next batch. So a group can hold events that a
+watch already has, from the history or from a progress request. ``next_revision`` filters those out.
 """
 
 from bisect import bisect_left

@@ -13,7 +13,7 @@ import pytest
 from kube import Cluster, ImageRule
 from kube.cri.programs import directories
 from kube.cri.programs.directories import PodDirectories
-from kube.cri.programs.processes import guard
+from kube.cri.programs.processes import watchdog_script
 from kube.cri.programs.processes.members import create_mark
 from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
@@ -80,12 +80,12 @@ def test_the_watchdog_cleans_up_only_what_it_was_asked_to(tmp_path, monkeypatch,
         f"?{tmp_path / 'other'}",
     ]
     monkeypatch.setattr(
-        guard,
+        watchdog_script,
         "sys",
         SimpleNamespace(platform=platform, path=[], argv=[], stdin=SimpleNamespace(buffer=lines)),
     )
     monkeypatch.setattr(os, "killpg", lambda group, _: killed.append(group), raising=False)
-    guard.main()
+    watchdog_script.main()
     assert (killed, list(tmp_path.iterdir())) == (expected, [tmp_path / "other"])
 
 

@@ -359,7 +359,7 @@ def test_sorting_goes_in_steps(count: int) -> None:
     assert steps >= count // 2048
 
 
-def test_a_reader_of_buckets_reads_what_a_writer_of_states_wrote() -> None:
+def test_a_put_appears_in_the_key_bucket_under_its_revision() -> None:
     made = machine()
     made.apply(Put(b"k", b"v"))
     assert read(written(buckets(made.snapshot())))[b"key"] == {revision(2): key_value(b"k", 2, 2, 1)}

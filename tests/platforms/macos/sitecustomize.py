@@ -24,7 +24,7 @@ class System(ModuleType):
 
 def start_process(self, args, *rest, start=subprocess.Popen._execute_child, **options):
     """The watchdog's options would keep it from loading this module."""
-    if isinstance(args, tuple) and args[1:3] == ("-I", "-S") and str(args[3]).endswith("guard.py"):
+    if isinstance(args, tuple) and args[1:3] == ("-I", "-S") and str(args[3]).endswith("watchdog_script.py"):
         args = (args[0], "-P", *args[3:])
     start(self, args, *rest, **options)
 

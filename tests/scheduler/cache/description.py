@@ -3,6 +3,7 @@
 from typing import Any
 
 from kube.scheduler.cache.columns import NodeColumns
+from kube.scheduler.cache.pod_groups import _group_key
 
 
 def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
@@ -35,13 +36,13 @@ def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
         "labels": labels,
         "miscoded labels": {
             key: value
-            for key, value in columns.labels.read_node_labels_from_arrays(row).items()
+            for key, value in read_node_labels_from_arrays(columns.labels, row).items()
             if labels.get(key) != value
         },
-        "host ports": columns.ports.port_counts_on_node(row),
-        "images": columns.images.image_names_on_node(row),
-        "pod groups": columns.groups.pod_counts_on_node(row),
-        "affinity terms": columns.affinity.count_pods_per_term_set_on_node(row),
+        "host ports": port_counts_on_node(columns.ports, row),
+        "images": image_names_on_node(columns.images, row),
+        "pod groups": pod_counts_on_node(columns.groups, row),
+        "affinity terms": count_pods_per_term_set_on_node(columns.affinity, row),
         "pods with volumes": set(columns.volumes.pods.get(row, ())),
     }
 
@@ -52,5 +53,38 @@ def describe_all(columns: NodeColumns) -> dict[str, Any]:
         "count": columns.count,
         "unschedulable nodes": columns.unschedulable_count,
         "no taints": columns.taints.is_empty,
-        "host ports": columns.ports.total_count_by_host_port(),
+        "host ports": dict(columns.ports._totals),
     }
+
+
+def count_pods_per_term_set_on_node(affinity: Any, row: int) -> dict[Any, int]:
+    """Counts the pods on the node at index ``row``, grouped by their affinity terms. This scans all terms."""
+    return {key: rows[row] for key, rows in affinity._rows.items() if row in rows}
+
+
+def image_names_on_node(images: Any, row: int) -> set[str]:
+    """Returns the names of the images on the node at index ``row``. This scans all images of all nodes."""
+    return {name for name, state in images._states.items() if row in state.rows}
+
+
+def read_node_labels_from_arrays(labels: Any, row: int) -> dict[str, str | None]:
+    """Returns the labels of the node at index ``row``, read from the NumPy arrays. Used to check that the
+    arrays agree with ``labels_on_node``.
+    """
+    return {key: column.values[column.codes.item(row)] for key, column in labels._columns.items()}
+
+
+def pod_counts_on_node(groups: Any, row: int) -> dict[Any, int]:
+    """Counts the pods on the node at index ``row``, grouped by namespace, labels and deletion state. This
+    scans all groups.
+    """
+    return {
+        (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]
+        for group in groups
+        if row in group.rows
+    }
+
+
+def port_counts_on_node(ports: Any, row: int) -> dict[Any, int]:
+    """Returns the number of pods that use each host port on the node at index ``row``."""
+    return {port: count for port, column in ports._columns.items() if (count := column.item(row))}

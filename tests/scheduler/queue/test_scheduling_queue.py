@@ -19,6 +19,7 @@ from kube.scheduler.plugins.scheduling_gates import SchedulingGates
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import MAX_EARLY_REJECTIONS, SchedulingQueue
 from tests.models import for_each_seed
+from tests.scheduler.comparer import find_inconsistencies
 
 ROOM = frozenset({"Room"})
 HINTS = {
@@ -203,7 +204,7 @@ def test_pods_are_tried_by_priority_and_age_once_their_back_off_or_five_minutes_
             else:
                 deadlines.append(deadline)
         assert queue.next_deadline() == min(deadlines, default=None)
-        assert not list(queue.find_inconsistencies())
+        assert not list(find_inconsistencies(queue))
         order = sorted(select("active"), key=lambda each: (-(each.pod.spec.priority or 0), each.since))
         order += sorted(select("rejected"), key=lambda each: each.end)
         if not order:

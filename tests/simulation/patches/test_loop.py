@@ -56,7 +56,7 @@ async def test_a_timer_that_keeps_setting_itself_for_now_sees_time_pass():
         await asyncio.sleep(1e-12)
 
 
-def test_a_close_timer_that_blocks_continues_on_time():
+def test_a_blocking_sleep_in_a_timer_that_is_almost_due_lasts_as_long_as_asked():
     def block():
         start = time.monotonic()
         time.sleep(1)

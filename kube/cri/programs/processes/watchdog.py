@@ -1,4 +1,4 @@
-"""Starts the ``guard`` script, and tells it what to clean up if this process is killed."""
+"""Starts ``watchdog_script``, and tells it what to clean up if this process is killed."""
 
 import os
 import subprocess
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from kube.base.process.forks import close_in_forks
 from kube.base.unpatched import asyncio
-from kube.cri.programs.processes import guard
+from kube.cri.programs.processes import watchdog_script
 
 
 def can_run_scripts() -> bool:
@@ -28,7 +28,7 @@ class Watchdog:
             return
         # On Windows, asyncio's selector loop can't start processes.
         self._process = self._process or subprocess.Popen(  # noqa: S603  # the script is part of this package
-            (sys.executable, "-I", "-S", guard.__file__, str(Path(__file__).parents[4]), *sys.path),
+            (sys.executable, "-I", "-S", watchdog_script.__file__, str(Path(__file__).parents[4]), *sys.path),
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,

@@ -1,7 +1,7 @@
 import sys
 
 from kube import Cluster, ImageRule
-from kube.cri.programs.processes import guard
+from kube.cri.programs.processes import watchdog_script
 from tests.cri.programs.workloads import build_pod
 from tests.leftovers import leaving_nothing
 from tests.store.waiting import until
@@ -19,10 +19,10 @@ async def test_the_watchdog_forgets_a_process_that_has_ended_because_its_id_may_
     def list_pids(sign):
         return [word[1:] for word in log.read_text().split() if word.startswith(sign)]
 
-    script, log = tmp_path / "guard.py", tmp_path / "guard.py.log"
+    script, log = tmp_path / "watchdog_script.py", tmp_path / "watchdog_script.py.log"
     script.write_text(RECORD_INPUT)
     log.touch()
-    monkeypatch.setattr(guard, "__file__", str(script))
+    monkeypatch.setattr(watchdog_script, "__file__", str(script))
     rule = ImageRule(image="web", command=[sys.executable, "-V"])
     async with leaving_nothing(), Cluster(programs=[rule]) as cluster:
         for name in ("first", "second"):
