@@ -15,7 +15,11 @@ class CrowdedCluster(RandomCluster):
 
     def __init__(self, seed):
         super().__init__(seed)
+        self.has_local_rules = seed % 2 == 1
+        """Preemption caches its results only for pods whose rules don't depend on other nodes."""
         self.budgets = {}
+        for namespace in NAMESPACES:  # so that later changes are updates, which a cache misses most easily
+            self.put_budget(namespace)
         for _ in range(6 * len(self.nodes)):
             self.place(self.random_pod(), self.chance.choice(sorted(self.nodes)))
 
@@ -23,18 +27,27 @@ class CrowdedCluster(RandomCluster):
         chance, made = self.chance, super().random_pod()
         volumes = user(**random_disk(chance)).spec.volumes if chance.random() < 0.3 else ()
         spec = replace(made.spec, priority=chance.choice((-5, 0, 0, 1, 10)), volumes=volumes)
+        if self.has_local_rules:
+            spec = replace(spec, affinity=None, topology_spread_constraints=(), volumes=())
         return replace(made, spec=spec)
 
     def place(self, each, name):
         started = time_from_unix_seconds(self.chance.randrange(10**9))
         super().place(replace(each, status=replace(each.status, start_time=started)), name)
 
-    def change(self):
+    def change_each_input(self, kinds, rounds):
+        """Yields one kind of pod again after each type of change, so that its cached results meet every one."""
+        for _ in range(rounds):
+            kind = self.chance.choice(kinds)
+            yield kind
+            self.change()
+            yield kind
+            for namespace in NAMESPACES:
+                self.put_budget(namespace)
+            yield kind
+
+    def put_budget(self, namespace):
         chance = self.chance
-        if chance.random() < 0.7:
-            super().change()
-            return
-        namespace = chance.choice(NAMESPACES)
         self.budgets[namespace] = PodDisruptionBudget(
             metadata=ObjectMeta(name="budget", namespace=namespace, resource_version=str(chance.random())),
             spec=PodDisruptionBudgetSpec(selector=chance.choice(SELECTORS)),

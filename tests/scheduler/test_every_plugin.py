@@ -141,9 +141,7 @@ def test_preemption_chooses_the_node_and_the_victims_of_the_description():
     for seed in range(SEEDS):
         cluster = CrowdedCluster(seed)
         kinds = [cluster.random_pod() for _ in range(KINDS)]
-        for number in range(STEPS):
-            cluster.change()
-            kind = cluster.chance.choice(kinds)
+        for number, kind in enumerate(cluster.change_each_input(kinds, STEPS // 3)):
             each = replace(kind, metadata=replace(kind.metadata, uid=f"new-{number}"))
             if judge(each, cluster).totals:
                 continue
