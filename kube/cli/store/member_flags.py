@@ -12,9 +12,7 @@ from kube.actors.store_process import MemberProcess, MemberSettings, RunningMemb
 from kube.cli.errors import CommandError
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.store.serving import EtcdApiServer, ServedUrls
-from kube.etcd.member.bootstrap import (
-    BootstrapError,
-)
+from kube.etcd.member.bootstrap import BootstrapError
 from kube.etcd.peer.listener import ListenError
 from kube.etcd.tls import TLSFiles
 from kube.etcd.urls import parse_urls

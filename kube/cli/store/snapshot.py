@@ -8,7 +8,7 @@ from typing import Final
 
 import click
 
-from kube.actors.store_backup import backup_from_directory
+from kube.actors.embedded_store import open_store
 from kube.base import logging
 from kube.base.clock import SystemClock
 from kube.cli.errors import CommandError
@@ -16,7 +16,7 @@ from kube.cli.flags.directory import DATA_DIRECTORY, EXISTING_DATA_DIRECTORY
 from kube.cli.flags.options import is_flag_set
 from kube.cli.runner import run
 from kube.etcd.backup import restore as restoring
-from kube.etcd.backup.file import Backup, BackupError, backup_status, read_backup
+from kube.etcd.backup.file import Backup, BackupError, backup_status, encode_backup, read_backup
 from kube.etcd.backup.save import backup_from_member, write_backup_file
 from kube.etcd.client.config import EtcdURLError, parse_url
 from kube.etcd.member.bootstrap import InitialClusterFlags
@@ -115,7 +115,7 @@ def _save_directory(file: Path, data_dir: Path, member: str | None, *, salvage: 
     elif stored.standalone:
         member_id = stored.members[0]
     else:
-        run(write_backup_file(file, backup_from_directory(data_dir, len(stored.members))))
+        run(write_backup_file(file, _backup_from_directory(data_dir)))
         return
     run(write_backup_file(file, backup_from_member(data_dir, member_id, salvage=salvage)))
     click.echo(
@@ -124,6 +124,13 @@ def _save_directory(file: Path, data_dir: Path, member: str | None, *, salvage: 
     )
     if salvage:
         click.echo("If the member is damaged, the writes after the damage are missing too.", err=True)
+
+
+async def _backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
+    """The store runs briefly, so that it recovers every acknowledged write."""
+    async with open_store(path) as store:
+        for piece in encode_backup(await store.state()):
+            yield piece
 
 
 async def _backup_from_endpoint(
