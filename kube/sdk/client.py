@@ -76,6 +76,7 @@ from kube.client.typed import (
 )
 from kube.client.wait import ObjectWaiter, build_deleted_predicate, create_watch_slots
 from kube.client.watch import Watch
+from kube.sdk.errors import WaitFailedError
 from kube.sdk.kinds import KindResolver
 from kube.sdk.pods import streams, targets
 from kube.sdk.pods.http_streams import HTTPPodStreams
@@ -176,6 +177,9 @@ class Client(TypedClient):
         self._pending_calls: PendingCalls = {}
         self._close_callbacks: list[Callable[[], None]] = []
         self._is_closed = False
+        self._create_impersonating_client: Callable[[str, tuple[str, ...]], Client] | None = None
+        """Set by the cluster of an in-process client."""
+        self._impersonating: dict[tuple[str, tuple[str, ...]], Client] = {}
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
 
@@ -206,6 +210,35 @@ class Client(TypedClient):
         transport = HTTPTransport(connection, credentials=follow_credentials(config, context, connection))
         return cls(transport, resources=resources, namespace=connection.namespace)
 
+    def as_user(self, user: str, *, groups: Sequence[str] = ()) -> "Client":
+        """Returns a client that impersonates a user, as ``kubectl --as`` and ``--as-group`` do. It closes with this one.
+
+        A ServiceAccount is the user ``system:serviceaccount:NAMESPACE:NAME``.
+        """
+        key = user, (groups,) if isinstance(groups, str) else tuple(groups)
+        if not all(isinstance(each, str) and each.strip() and each.isprintable() for each in (user, *key[1])):
+            raise ValueError('pass names, as in as_user("ada", groups=["developers"])')
+        if self._is_closed:
+            raise ClientClosedError
+        if key not in self._impersonating or self._impersonating[key]._is_closed:  # noqa: SLF001  # the same class
+            self._impersonating[key] = (self._create_impersonating_client or self._impersonate_over_http)(
+                *key
+            )
+        return self._impersonating[key]
+
+    def _impersonate_over_http(self, user: str, groups: tuple[str, ...]) -> "Client":
+        if self._http is None:
+            raise TypeError("this transport can't impersonate: use Cluster.client or Client.from_kubeconfig")
+        connection = replace(
+            self._http.connection,
+            impersonate_user=user,
+            impersonate_groups=groups,
+            impersonate_uid="",
+            impersonate_extra={},
+        )
+        transport = HTTPTransport(connection, credentials=self._http._plugin)  # noqa: SLF001  # shares renewed credentials
+        return Client(transport, namespace=self.namespace)
+
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
         self._is_closed = True
@@ -215,6 +248,8 @@ class Client(TypedClient):
         while self._close_callbacks:
             self._close_callbacks.pop()()
         await cancel_calls(self._pending_calls)
+        while self._impersonating:
+            await self._impersonating.popitem()[1].aclose()
         await self.transport.aclose()
 
     @asynccontextmanager
@@ -810,7 +845,7 @@ class Client(TypedClient):
         With ``label_selector`` instead of a name, waits until at least one object matches and all matches
         satisfy the predicate, and returns them all. The wait survives server restarts. After ``timeout``,
         raises a TimeoutError that describes the last observed state and why the object's pods are not
-        running. It raises that error at once if a Job or a pod has finished in another state than the awaited one,
+        running. It raises the subclass WaitFailedError at once if a Job or a pod has finished in another state than the awaited one,
         or if its end is awaited and nothing says how its simulated container exits.
         """
         __tracebackhide__ = True
@@ -854,8 +889,16 @@ class Client(TypedClient):
         self, wait: ObjectWaiter, goal: "waits.WaitCondition", seconds: float | None
     ) -> None:
         __tracebackhide__ = True
-        if not await goal.wait(self, wait, seconds):
-            raise await self._build_timeout_error(wait, goal.explain(wait))
+        if await goal.wait(self, wait, seconds):
+            return
+        if not (outcome := goal.explain_early_end(wait)):
+            raise await self._build_timeout_error(wait, goal.timeout_hint())
+        last: Any = wait.last
+        name = last.metadata.name
+        why = await report.describe_last_state(
+            self, self.logs, wait.resource, name, wait.namespace, last=last
+        )
+        raise WaitFailedError(f"the {wait.resource.kind} {name} {outcome}\n{why}", goal.convert(last))
 
     async def wait_for_deletion(
         self,

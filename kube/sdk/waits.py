@@ -88,7 +88,7 @@ class WaitCondition:
         return self._predicate(converted if self._is_function else obj)
 
     async def wait(self, client: TypedClient, wait: ObjectWaiter, seconds: float | None) -> bool:
-        """Returns False after the timeout, or as soon as the condition can't be met. ``explain`` then says why."""
+        """Returns False after the timeout, or as soon as the condition can't be met. ``explain_early_end`` says why."""
         __tracebackhide__ = True
         kind = wait.resource.kind if wait.resource.group in ("", "batch") else ""
         end = _END_PATTERN.fullmatch(self._text)
@@ -103,15 +103,14 @@ class WaitCondition:
                 tasks.start(give_up_if_endless(), name="endless pods")
             return await wait.wait_until(self.is_met, seconds, lambda: self._find_final_state(wait))
 
-    def explain(self, wait: ObjectWaiter) -> str:
-        """Returns a line for the error of a failed wait, and makes the object at fault the wait's ``last``."""
-        kind = wait.resource.kind
+    def explain_early_end(self, wait: ObjectWaiter) -> str:
+        """Returns what has happened to the object at fault, and makes it the wait's ``last``. Returns "" after a timeout."""
         if state := self._find_final_state(wait):
-            return f"The wait has ended early, because the {kind} is {state}, which is final.\n"
+            return f"is {state}, which is final"
         if self._endless is not None:
             wait.last = self._endless
-            return f"The wait has ended early, because a simulated container of the {kind} never exits.\n"
-        return self.timeout_hint()
+            return "has a simulated container that never exits"
+        return ""
 
     def _find_final_state(self, wait: ObjectWaiter) -> str:
         """Returns the state of a Job or a pod that has finished without meeting the condition, and makes that

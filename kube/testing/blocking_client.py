@@ -1,11 +1,53 @@
 """The synchronous client. Type checkers read ``blocking_client.pyi``, which is generated."""
 
+import os
+from collections.abc import Sequence
+from contextlib import ExitStack
+from typing import Self
+
+from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.sdk.client import Client
-from kube.testing.blocking import BlockingProxy, blocking_context, blocking_method, blocking_stream
+from kube.testing.blocking import (
+    BlockingProxy,
+    LoopThread,
+    blocking_context,
+    blocking_method,
+    blocking_stream,
+)
 
 
 class BlockingClient(BlockingProxy):
     """A synchronous version of ``Client``. Iterate over watches and followed logs with a plain ``for``."""
+
+    _parts: ExitStack | None = None
+    """What ``close`` releases, if the client has a thread of its own."""
+
+    @classmethod
+    def from_kubeconfig(
+        cls, path: str | os.PathLike[str] | Kubeconfig | None = None, *, context: str | None = None
+    ) -> Self:
+        """Like ``Client.from_kubeconfig``. The client has a thread, so use it in a ``with`` block or call ``close``."""
+        client = cls(Client.from_kubeconfig(path, context=context), LoopThread())
+        client._parts = parts = ExitStack()
+        parts.enter_context(client._thread.run_in_background())
+        parts.callback(client._close, "aclose")
+        parts.callback(client._thread.exit_open_contexts)
+        return client
+
+    def as_user(self, user: str, *, groups: Sequence[str] = ()) -> Self:
+        """Returns a client that impersonates a user, as ``kubectl --as`` and ``--as-group`` do. It closes with this one."""
+        return type(self)(self._thread.call(self._target.as_user, user, groups=groups), self._thread)
+
+    def close(self) -> None:
+        """Closes a client from ``from_kubeconfig``. Any other one closes with its owner."""
+        if self._parts is not None:
+            self._parts.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object = None, error: object = None, trace: object = None) -> None:
+        self.close()
 
     apply = blocking_method(Client.apply)
     bind = blocking_method(Client.bind)

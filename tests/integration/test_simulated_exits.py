@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+import pickle
 from pathlib import Path
 
 import pytest
 
+import kube
 from kube import Cluster, Snapshot
 from kube.api.helpers.simulated_exits import NEVER_EXITS
 from kube.apimachinery import serializer
@@ -174,8 +176,23 @@ async def test_a_wait_for_the_end_raises_at_once_and_names_the_remedies(tree, co
 async def test_a_wait_for_many_pods_names_the_one_that_never_ends():
     async with start() as cluster:
         await cluster.client.apply([build_pod("a", annotations={f"{SIM}run-time": "5m"}), build_pod("b")])
-        with pytest.raises(TimeoutError, match=r"pods/b\n.*never exits"):
+        with pytest.raises(
+            kube.WaitFailedError, match=r"^the Pod b has a simulated container that never exits"
+        ):
             await cluster.client.wait_for("pods", "Succeeded", label_selector="app=a", timeout="1h")
+
+
+@on_virtual_time
+async def test_only_a_wait_that_ends_early_raises_the_error_that_has_the_object():
+    async with start() as cluster:
+        await cluster.client.apply([build_pod("a", annotations={f"{SIM}exit-code": "3"}), build_pod("b")])
+        with pytest.raises(kube.WaitFailedError, match=r"^the Pod a is Failed, which is final\n") as failed:
+            await cluster.client.wait_for("pod/a", "Succeeded")
+        copy = pickle.loads(pickle.dumps(failed.value))
+        assert (str(copy), copy.object.status.phase) == (str(failed.value), "Failed")
+        with pytest.raises(TimeoutError, match=r"^timed out") as late:
+            await cluster.client.wait_for("pod/b", lambda _: False)
+        assert type(late.value) is TimeoutError
 
 
 @pytest.mark.parametrize(

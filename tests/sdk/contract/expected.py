@@ -359,5 +359,6 @@ EXPECTED = {
         "context=missing": raises("ContextNotFoundError"),
         "resources=?": Outcome((A, True)),
     },
+    "as_user": {"": Outcome(("ada", False)), "groups=('team',)": Outcome(("ada", True))},
     "aclose": {"": Outcome(())},
 }

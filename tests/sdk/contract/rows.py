@@ -380,6 +380,13 @@ async def from_kubeconfig(client, world, **options):
         return await opened.get("deployment/a"), opened.resources is options.get("resources")
 
 
+@row(groups=(("team",),))
+async def as_user(client, world, **options):
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+    user = (await client.as_user("ada", **options).create(review)).status.user_info
+    return user.username, "team" in user.groups
+
+
 @row()
 async def aclose(client, world):
     """Its way is opened anew afterwards."""

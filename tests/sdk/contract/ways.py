@@ -98,7 +98,7 @@ class Awaited:
 
     def __getattr__(self, name):
         method = getattr(self._target, name)
-        if name in ("watch", "follow_logs", "port_forward"):
+        if name in ("watch", "follow_logs", "port_forward", "as_user"):
             return lambda *arguments, **options: Awaited(method(*arguments, **options))
         return lambda *arguments, **options: asyncio.to_thread(method, *arguments, **options)
 
