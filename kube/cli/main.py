@@ -73,7 +73,10 @@ COMMANDS: Final = {
         "kube.cli.components.controller_manager",
         "Run a standalone controller manager against an API server.",
     ),
-    "kubelet": ("kube.cli.components.kubelet", "Run a standalone node against an API server."),
+    "kubelet": (
+        "kube.cli.components.kubelet",
+        "Run one node, or many simulated ones, against an API server.",
+    ),
     "proxy": ("kube.cli.components.proxy", "Run a standalone kube-proxy against an API server."),
     "dns": ("kube.cli.components.dns", "Run a standalone cluster DNS server against an API server."),
 }

@@ -117,7 +117,7 @@ async def test_the_components_run_workloads_without_a_refused_request(
     )
     start("scheduler", "--kubeconfig", server.kubeconfig_of("system:kube-scheduler"), "--secure-port=0")
     node = server.kubeconfig_of("system:node:one", "system:nodes")
-    start("kubelet", "--kubeconfig", node, "--node-name=one", "--port=0")
+    start("kubelet", "--kubeconfig", node, "--node-name=one", "--port=0", "--no-taint")
     async with asyncio.timeout(READY), Client.from_kubeconfig(server.kubeconfig) as admin:
         token = JoinToken.new(ca_cert_hashes(server.ca.certificate)[0], SeededRandom.system())
         for obj in build_bootstrap_objects(server.url, server.ca.certificate, "10.96.0.0/12"):

@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 else:
     traced_pods = LazyModule("kube.actors.node.traced_pods")
 
+_POD_CIDR_WAIT_SECONDS: Final = 1.0
+"""How long the control plane gets to allocate a pod CIDR to a node that can do without."""
 RETRY: Final = Backoff(1.0, 10.0)
 
 
@@ -68,6 +70,8 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
     """
 
     mailbox = MailboxSpec(capacity=256, overflow=Overflow.CLOSE)
+    fallback_pod_cidr = ""
+    """The range of a simulated node whose control plane allocates none. It is not written to the Node."""
 
     def __init__(
         self,
@@ -102,6 +106,8 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         self._heartbeat = NodeHeartbeat(state, self._client, self, rng, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
+        if self.fallback_pod_cidr:
+            self.call_later(_POD_CIDR_WAIT_SECONDS, lambda: self._set_pod_cidr(self.fallback_pod_cidr))
         for runtime in state.runtimes:
             runtime.listen(self._on_container_event)
         state.helper.start(self)
@@ -260,9 +266,11 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
     # The node
 
     def _on_node_changed(self) -> None:
-        """Wakes the pod workers once the Node has a pod CIDR."""
-        state = self._state
-        if state.set_pod_cidr(",".join(state.node.spec.pod_cidrs)):
+        self._set_pod_cidr(",".join(self._state.node.spec.pod_cidrs))
+
+    def _set_pod_cidr(self, pod_cidr: str) -> None:
+        """Wakes the pod workers once the node has a pod CIDR."""
+        if self._state.set_pod_cidr(pod_cidr):
             assert self._heartbeat is not None
             self._heartbeat.trigger_heartbeat()
             for worker in self._workers.values():

@@ -91,9 +91,11 @@ class KubeletApi:
         else:
             self._server.serve(listening)
 
-    def serve(self, kubelet: KubeletStreamingAPI, config: KubeletConfig) -> None:
-        """Requests a serving certificate once the Node has addresses, and serves ``kubelet`` as soon as the
-        certificate is issued.
+    def serve(
+        self, kubelet: KubeletStreamingAPI, config: KubeletConfig, certificate: Credential | None = None
+    ) -> None:
+        """Serves ``kubelet`` as soon as there is a serving certificate. Unless one is given, it is requested once
+        the Node has addresses.
         """
         self.kubelet = kubelet
         self._access = KubeletAuth(self._client, config.node_name, self._clock)
@@ -102,6 +104,9 @@ class KubeletApi:
             TokenReviewAuthenticator(self._access.authenticate),
             anonymous=AnonymousAuthConfig(),
         )
+        if certificate is not None:
+            self._install_certificate(certificate)
+            return
         name, client = config.node_name, self._client
         addresses = tuple(filter(None, (name, config.node_ip, config.external_ip)))
 

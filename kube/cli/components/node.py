@@ -21,6 +21,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.server import ListenError
 from kube.base.clock import Clock
+from kube.cli.components.simulated_node import StandaloneSimulatedNode
 from kube.cli.errors import CommandError, warn
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
@@ -83,7 +84,7 @@ async def start_node(
     stack.push_async_callback(api.aclose)
     broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"))
     stack.push_async_callback(broadcaster.aclose)
-    config = replace(config, port=await _start_kubelet_api_listener(api, config.node_ip, port))
+    config = replace(config, port=await start_kubelet_api_listener(api, config.node_ip, port))
     programs = open_volumes = None
     if rules:
         programs = await _create_program_runner(system.clock, transport, rules, name, folder)
@@ -101,7 +102,7 @@ async def start_node(
         program_records=ProgramRecords(rules),
     )
     if config.runtime in ("", SIMULATED):
-        node: KubeletNode = shared.create_node(config)
+        node: KubeletNode = StandaloneSimulatedNode(config, shared).reserve_range(set())
     else:
         from kube.cli.components.real_node import create_real_node  # noqa: PLC0415  # lazy import: not needed for simulated nodes
 
@@ -194,7 +195,7 @@ def lock_node_directory(path: Path, name: str, stack: AsyncExitStack) -> Path:
     return path / "machine"
 
 
-async def _start_kubelet_api_listener(api: KubeletApi, node_ip: str, port: int | None) -> int:
+async def start_kubelet_api_listener(api: KubeletApi, node_ip: str, port: int | None) -> int:
     """Starts the kubelet API and returns its port. With a loopback ``node_ip``, it listens only on that
     address. Raises CommandError.
     """
