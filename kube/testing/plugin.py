@@ -4,11 +4,11 @@ imported only when a fixture is first used.
 """
 
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, nullcontext
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 import pytest
 
@@ -22,6 +22,7 @@ from kube.testing.requirements import Requirements, follow_marker_rules
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
     from kube.snapshots.snapshot import Snapshot
+    from kube.testing.existing.session import ExistingCluster
     from kube.testing.prepare import Prepare
     from kube.testing.thread import KubeServer
     from kube.testing.watchdog import DeadlockWatchdog
@@ -31,9 +32,11 @@ _FAILURE_REPORTS_STASH_KEY: Final = pytest.StashKey[dict[str, Callable[[], str]]
 fixture's cluster.
 """
 _WATCHDOG_STASH_KEY: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
+_EXISTING_STASH_KEY: Final["pytest.StashKey[ExistingCluster]"] = pytest.StashKey()
 _LAST_STEPS_STASH_KEY: Final = pytest.StashKey[list[Callable[[], object]]]()
 """What to call after the test has passed, while its cluster still runs."""
 
+_LOOP_SCOPES: Final = ("function", "class", "module", "package", "session")
 _BLOCKED_LOOP_MESSAGE: Final = (
     "A blocking call waited for the API server of kube_cluster, which runs on the event loop that the call blocked. "
     "Its connection was closed. Use the fixture kube_server, which has a thread of its own, or make the call with "
@@ -41,17 +44,22 @@ _BLOCKED_LOOP_MESSAGE: Final = (
 )
 
 
-if TYPE_CHECKING or find_spec("pytest_asyncio") is not None:
-    from pytest_asyncio import fixture as _async_fixture
-else:
-    _async_fixture = pytest.fixture
-
-
 @pytest.fixture(autouse=True)
 def _kube_keep_clients_away(request: pytest.FixtureRequest) -> Iterator[None]:
     """Also covers seeded tests, and the test's other fixtures, which may be torn down after its cluster."""
     is_needed = uses_cluster(request.node) and "kube_kubeconfig" not in request.fixturenames
     with blocking_clients() if is_needed else nullcontext():
+        yield
+
+
+@pytest.fixture(autouse=True)
+def _kube_clean_up_existing_cluster(request: pytest.FixtureRequest) -> Iterator[None]:
+    """``kube_kubeconfig`` lasts for the session, but a test's objects go with the test."""
+    existing = request.config.stash.get(_EXISTING_STASH_KEY, None)
+    if existing is None or "kube_kubeconfig" not in request.fixturenames:
+        yield
+        return
+    with existing.cleaning_up(request.node.nodeid):
         yield
 
 
@@ -65,6 +73,16 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
     settings = _get_cluster_settings(request, kube_snapshot)
+    if (existing := request.config.stash.get(_EXISTING_STASH_KEY, None)) is not None:
+        existing.skip_unless_supported(settings)
+        with (
+            existing.cleaning_up(request.node.nodeid),
+            existing.connect(settings) as server,
+            redirecting_clients(server.kubeconfig),
+        ):
+            _register_failure_report(request, server.report)
+            yield server
+        return
     with (
         _follow_rules(request, settings, lambda observe: server._thread.call(observe, server._target)),  # noqa: SLF001  # no method for users
         blocking_clients(),
@@ -85,15 +103,55 @@ def _kube_needs_asyncio(pytestconfig: pytest.Config) -> None:
         )
 
 
-@_async_fixture
-async def kube_cluster(
-    request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None", _kube_needs_asyncio: None
-) -> AsyncIterator["Cluster"]:
+@pytest.fixture
+def kube_cluster(
+    request: pytest.FixtureRequest,
+    kube_snapshot: "Snapshot | None",  # noqa: ARG001  # pytest must know it in advance, in case it has parameters
+    _kube_needs_asyncio: None,
+) -> "Cluster":
     """A per-test cluster that runs on the test's event loop. $KUBECONFIG points to it if it has ``listen``, and to no
     cluster otherwise.
 
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
+    return cast("Cluster", request.getfixturevalue(f"_kube_cluster_on_{_find_loop_scope(request)}_loop"))
+
+
+def _find_loop_scope(request: pytest.FixtureRequest) -> str:
+    """Returns the scope of the test's event loop. A synchronous test has none, and gets that of its fixtures."""
+    setting = "asyncio_default_fixture_loop_scope"
+    if (marker := request.node.get_closest_marker("asyncio")) is not None:
+        if scope := marker.kwargs.get("loop_scope") or marker.kwargs.get("scope"):
+            return str(scope)
+        setting = "asyncio_default_test_loop_scope"
+    with suppress(ValueError):  # an older pytest-asyncio lacks the setting
+        if (scope := request.config.getini(setting)) in _LOOP_SCOPES:
+            return str(scope)
+    return "function"
+
+
+def _define_cluster_fixture(scope: Any) -> object:
+    """pytest-asyncio fixes a fixture's loop at its definition, so each scope needs a fixture."""
+    from pytest_asyncio import fixture  # noqa: PLC0415  # lazy import: it may not be installed
+
+    @fixture(name=f"_kube_cluster_on_{scope}_loop", loop_scope=scope)
+    async def cluster_on_loop(
+        request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
+    ) -> AsyncIterator["Cluster"]:
+        async with _run_cluster(request, kube_snapshot) as cluster:
+            yield cluster
+
+    return cluster_on_loop
+
+
+if find_spec("pytest_asyncio") is not None:
+    globals().update({f"_cluster_on_{scope}_loop": _define_cluster_fixture(scope) for scope in _LOOP_SCOPES})
+
+
+@asynccontextmanager
+async def _run_cluster(
+    request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
+) -> AsyncIterator["Cluster"]:
     from kube.cluster.cluster import Cluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
     from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
@@ -109,7 +167,7 @@ async def kube_cluster(
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
     with _follow_rules(request, settings, lambda observe: loop.run_until_complete(observe(cluster))):
         async with _run_with_redirected_clients(request, Cluster(**settings)) as cluster:
-            _register_failure_report(request, describe_unready_workloads)
+            _register_failure_report(request, describe_unready_workloads, "kube_cluster")
             with ExitStack() as parts:
                 if cluster.url:
                     request.node.stash[_WATCHDOG_STASH_KEY] = parts.enter_context(
@@ -126,7 +184,12 @@ def kube_kubeconfig(request: pytest.FixtureRequest) -> Iterator[Path]:
     """
     from kube.testing.thread import KubeServer  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
-    with KubeServer() as server, redirecting_clients(server.kubeconfig):
+    existing = request.config.stash.get(_EXISTING_STASH_KEY, None)
+    with (
+        nullcontext() if existing is None else existing.cleaning_up("the session"),
+        KubeServer() if existing is None else existing.connect({}) as server,
+        redirecting_clients(server.kubeconfig),
+    ):
         _register_failure_report(request, server.report)
         yield Path(server.kubeconfig)
 
@@ -190,13 +253,28 @@ def _follow_rules(
             request.node.stash[_LAST_STEPS_STASH_KEY] = []
 
 
-def _register_failure_report(request: pytest.FixtureRequest, report: Callable[[], str]) -> None:
-    reports, name = request.config.stash[_FAILURE_REPORTS_STASH_KEY], str(request.fixturename)
+def _register_failure_report(
+    request: pytest.FixtureRequest, report: Callable[[], str], name: str = ""
+) -> None:
+    reports, name = request.config.stash[_FAILURE_REPORTS_STASH_KEY], name or str(request.fixturename)
     reports[name] = report
     request.addfinalizer(lambda: reports.pop(name))
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.getgroup("kube-actors").addoption(
+        "--kube-kubeconfig",
+        metavar="FILE",
+        help="Run the tests of kube_server and kube_kubeconfig on this cluster, which must be labelled as disposable.",
+    )
+
+
 def pytest_configure(config: pytest.Config) -> None:
+    if (path := config.getoption("kube_kubeconfig", None)) is not None:
+        from kube.testing.existing.session import ExistingCluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+
+        config.stash[_EXISTING_STASH_KEY] = ExistingCluster(config, path)
+        config.pluginmanager.register(config.stash[_EXISTING_STASH_KEY])
     config.stash[_FAILURE_REPORTS_STASH_KEY] = {}
     config.pluginmanager.register(Requirements())
     config.addinivalue_line(

@@ -110,6 +110,19 @@ def test_without_pytest_asyncio_kube_server_works_and_kube_cluster_says_what_to_
     assert re.search("pip install .*pytest-asyncio", failures["test_cluster"].longreprtext)
 
 
+@pytest.mark.parametrize("default", ["function", "session"])
+def test_kube_cluster_runs_on_the_loop_of_its_test(tmp_path: Path, monkeypatch, default: str) -> None:
+    source = """
+        pytestmark = pytest.mark.kube_cluster(nodes=0, controllers=(), scheduler=False)
+        @pytest.mark.asyncio
+        async def test_default(kube_cluster): await kube_cluster.client.list("nodes")
+        @pytest.mark.asyncio(loop_scope="session")
+        async def test_session(kube_cluster): await kube_cluster.client.list("nodes")
+    """
+    monkeypatch.setenv("PYTEST_ADDOPTS", f"-o asyncio_default_fixture_loop_scope={default}")
+    assert Session(tmp_path, source, pytest_asyncio.plugin).status == 0
+
+
 def test_a_marker_without_effect_fails_its_test(tmp_path: Path) -> None:
     source = """
         marker = pytest.mark.kube_cluster

@@ -1,0 +1,84 @@
+"""Finds the writes to which Kubernetes' controllers would respond by deleting or using up an older object."""
+
+import re
+from typing import Final
+
+from kube.testing.existing.inventory import Inventory, Item
+from kube.testing.existing.upstream import Tree
+
+_ADOPTS: Final = {
+    "daemonsets.apps": "pods",
+    "deployments.apps": "replicasets.apps",
+    "jobs.batch": "pods",
+    "replicasets.apps": "pods",
+    "replicationcontrollers": "pods",
+    "statefulsets.apps": "pods",
+}
+_FIXED_SPECS: Final = {
+    *_ADOPTS,
+    "cronjobs.batch",
+    "customresourcedefinitions.apiextensions.k8s.io",
+    "horizontalpodautoscalers.autoscaling",
+    "persistentvolumeclaims",
+    "persistentvolumes",
+}
+"""After a change of these specs, putting the old one back does not bring back the pods or the data."""
+_CLAIMS_VOLUMES: Final = ("persistentvolumeclaims", "statefulsets.apps")
+
+
+def find_hazard_of_change(old: Item, new: Item) -> str:
+    if new.owners - old.owners:
+        return f"it gives {old} an owner"
+    if old.resource in _FIXED_SPECS and (new.tree.get("kind") == "Scale" or new.spec != old.spec):
+        return f"it changes the spec of {old}"
+    if old.resource == "nodes":
+        added = (each for each in new.spec.get("taints", ()) if each not in old.spec.get("taints", ()))
+        if any(each["effect"] == "NoExecute" for each in added):
+            return f"it evicts the pods of {old}"
+    return ""
+
+
+def list_unattached_objects(resource: str, namespace: str, before: Inventory) -> list[Item]:
+    """Returns the older objects that an object of this resource could take over."""
+    neighbours = [each for each in before.items.values() if each.namespace == namespace]
+    found = [each for each in neighbours if each.resource == _ADOPTS.get(resource) and not each.owners]
+    if resource in _CLAIMS_VOLUMES:
+        volumes = before.select("persistentvolumes")
+        found += [each for each in volumes if not each.spec.get("claimRef", {}).get("uid")]
+    if resource == "statefulsets.apps":
+        found += [each for each in neighbours if each.resource == "persistentvolumeclaims"]
+    if resource == "services":
+        services = {each.name for each in neighbours if each.resource == "services"}
+        found += [each for each in neighbours if each.resource == "endpoints" and each.name not in services]
+    return found
+
+
+def would_take_over(new: Item, old: Item) -> bool:
+    """``old`` comes from ``list_unattached_objects``. In doubt, the answer is yes."""
+    match old.resource:
+        case "endpoints":
+            return old.name == new.name
+        case "persistentvolumeclaims":
+            return is_claim_of(new, old)
+        case "persistentvolumes" if new.resource == "persistentvolumeclaims":
+            return _may_bind(new.spec, old, "")
+        case "persistentvolumes":
+            templates = new.spec.get("volumeClaimTemplates", ())
+            return any(_may_bind(each["spec"], old, None) for each in templates)
+    selector = new.spec.get("selector") or {}
+    wanted = selector if new.resource == "replicationcontrollers" else selector.get("matchLabels", {})
+    return bool(wanted.items() <= (old.metadata.get("labels") or {}).items())
+
+
+def _may_bind(claim: Tree, volume: Item, default_class: str | None) -> bool:
+    if name := claim.get("volumeName"):
+        return bool(name == volume.name)
+    return claim.get("storageClassName", default_class) in (None, volume.spec.get("storageClassName", ""))
+
+
+def is_claim_of(stateful_set: Item, claim: Item) -> bool:
+    """Only its name ties a PVC to its StatefulSet."""
+    return claim.namespace == stateful_set.namespace and any(
+        re.fullmatch(re.escape(f"{each['metadata']['name']}-{stateful_set.name}-") + r"\d+", claim.name)
+        for each in stateful_set.spec.get("volumeClaimTemplates", ())
+    )

@@ -1,0 +1,282 @@
+"""``pytest --kube-kubeconfig``. Most tests run on a cluster of this project and on Kubernetes itself."""
+
+import os
+import re
+import signal
+from contextlib import ExitStack
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from kube.testing import BlockingClient, KubeServer
+from tests.e2e.harness import REPOSITORY, said, wait_until
+from tests.platforms import needs
+from tests.real_control_plane import real_control_plane, running_kubelet
+from tests.testing.existing.project import (
+    DISPOSABLE,
+    build,
+    build_workload,
+    list_objects,
+    read_outcomes,
+    run_pytest,
+    start_pytest,
+)
+
+pytestmark = pytest.mark.long
+CONTAINERS = {"containers": [{"name": "main", "image": "web"}]}
+OLD = (
+    build("Namespace", "old"),
+    build("ConfigMap", "old", data={"kept": "1", "changed": "1"}),
+    build("Pod", "bare", metadata={"labels": {"app": "bare"}}, spec=CONTAINERS),
+    build_workload("Deployment", "old"),
+    build(
+        "PersistentVolume",
+        "old",
+        spec={
+            "capacity": {"storage": "1Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "storageClassName": "old",
+            "csi": {"driver": "example.com", "volumeHandle": "old"},
+        },
+    ),
+)
+
+
+@pytest.fixture(scope="module", params=["kube-actors", "kubernetes"])
+def existing(request, tmp_path_factory):
+    home = tmp_path_factory.mktemp(request.param)
+    with ExitStack() as parts:
+        if request.param == "kubernetes":
+            path = parts.enter_context(real_control_plane(home))
+            parts.enter_context(running_kubelet(path, home, "--nodes=2", "--log-level=error"))
+        else:
+            path = parts.enter_context(KubeServer(nodes=2)).kubeconfig
+        client = parts.enter_context(BlockingClient.from_kubeconfig(path))
+        client.patch("namespace/kube-system", DISPOSABLE)
+        client.apply(OLD, field_manager="owner")
+        for name in ("deployment/old", "pod/bare"):
+            client.wait_for(name)
+        for name in ("serviceaccount/default", "configmap/kube-root-ca.crt"):
+            client.wait_for(name, lambda _: True, namespace="old")
+        wait_until(lambda: len(client.list("leases", namespace="kube-node-lease")) == 2)
+        yield SimpleNamespace(client=client, path=path, flag=f"--kube-kubeconfig={path}")
+
+
+@pytest.fixture
+def cluster(existing):
+    """Fails unless the cluster ends with the objects that it began with."""
+    before = list_objects(existing.client)
+    yield existing
+    assert list_objects(existing.client) == before
+
+
+def write_examples(folder: Path) -> None:
+    recipes = (REPOSITORY / "docs/guides/recipes.md").read_text(encoding="utf-8")
+    for number, block in enumerate(re.findall(r"```python\n(.*?)```", recipes, re.DOTALL)):
+        (folder / f"test_recipe_{number}.py").write_text(block)
+    guide = (REPOSITORY / "docs/start/testing-operators.md").read_text(encoding="utf-8")
+    for name, block in re.findall(r"```python\n# (\w+\.py)\n(.*?)```", guide, re.DOTALL):
+        (folder / name).write_text(block)
+
+
+def test_the_examples_of_the_manual_pass_or_say_why_they_are_skipped(cluster, tmp_path):
+    """``tests/docs`` runs the same examples without the flag."""
+    write_examples(tmp_path)
+    output = run_pytest(tmp_path, "", cluster.flag)
+    assert read_outcomes(output) == {
+        "test_the_pod_gets_a_node": "PASSED",
+        "test_a_site_is_archived_before_it_goes": "PASSED",
+        "test_logs": "PASSED",
+        "test_exec": "PASSED",
+        "test_a_stale_update": "PASSED",
+        "test_a_viewer_cannot_read_secrets": "PASSED",
+        "test_starts_empty[1]": "PASSED",
+        "test_starts_empty[2]": "PASSED",
+        "test_a_crash_loop": "it calls advance",
+        "test_a_backup_starts_every_hour": "it calls advance",
+        "test_a_failed_pull": "it sets simulation",
+        "test_a_failed_job": "it sets simulation",
+        "test_a_dead_node": "it calls kill_node",
+        "test_an_expired_watch": "it uses faults",
+        "test_a_server_error": "it uses faults",
+    }, output
+    assert re.search("Tests that passed on https://127.0.0.1:[0-9]+: 8\n=", output), output
+    assert "team" not in cluster.client.get("namespace/default").metadata.labels
+
+
+def test_everything_that_a_test_has_created_is_gone_before_the_next_one(cluster, tmp_path):
+    source = """
+        class Site(kube.CustomResource, group="example.com"):
+            spec: dict[str, str]
+
+        HELD = {"finalizers": ["example.com/ended"]}
+        CLAIM = {"accessModes": ["ReadWriteOnce"], "storageClassName": "none", "resources": {"requests": {"storage": "1"}}}
+        HOOK = {
+            "name": "ended.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "clientConfig": {"service": {"name": "ended", "namespace": "default"}},
+            "rules": [{"apiGroups": [""], "apiVersions": ["*"], "operations": ["*"], "resources": ["configmaps"]}],
+        }
+
+        @pytest.mark.parametrize("turn", [1, 2])
+        @pytest.mark.kube_cluster(nodes=2, manifests=[Site, build("Namespace", "new")])
+        def test_litter(kube_server, turn):
+            client = kube_server.client
+            for namespace in ("new", "old"):
+                client.create(build("Site", "a", "example.com/v1", HELD, spec={}), namespace=namespace)
+                client.create(build("ConfigMap", "a", metadata=HELD), namespace=namespace)
+                client.create(build_workload("Deployment", "web", replicas=2), namespace=namespace)
+            client.create(build("Service", "web", spec={"selector": {"app": "web"}, "ports": [{"port": 80}]}))
+            claims = [{"metadata": {"name": "data"}, "spec": CLAIM}]
+            client.create(build_workload("StatefulSet", "db", volumeClaimTemplates=claims))
+            client.create(build("ClusterRole", "new", "rbac.authorization.k8s.io/v1"))
+            client.wait_for("pvc/data-db-0", "Pending")
+            client.wait_for("deployment/web", namespace="old")
+            script = "import kube.testing as t; t.BlockingClient.from_kubeconfig().create(%r)" % build("Secret", "a")
+            subprocess.run([sys.executable, "-c", script], check=True)
+            client.create(build("ValidatingWebhookConfiguration", "a", "admissionregistration.k8s.io/v1", webhooks=[HOOK]))
+
+        def test_failure(kube_server):
+            containers = [{"name": "main", "image": "web", "resources": {"requests": {"cpu": "999"}}}]
+            kube_server.client.create(build("Pod", "huge", spec={"containers": containers}))
+            kube_server.client.wait_for("pod/huge", "condition=PodScheduled=False")
+            assert False
+    """
+    output = run_pytest(tmp_path, source, cluster.flag)
+    expected = {"test_litter[1]": "PASSED", "test_litter[2]": "PASSED", "test_failure": "FAILED"}
+    assert read_outcomes(output) == expected, output
+    assert re.search(r"(?s)Not ready in kube_server.*huge.*Insufficient cpu", output)
+    assert "appeared" not in output
+
+
+def test_older_objects_are_restored_and_what_others_do_meanwhile_is_kept(cluster, tmp_path):
+    source = """
+        @pytest.mark.kube_cluster(manifests=[build("Namespace", "old"), build("ConfigMap", "old", data={"new": "2"})])
+        def test_change(kube_server):
+            held = {"finalizers": ["example.com/ended"], "labels": {"test": "2"}}
+            for value in "23":
+                kube_server.client.patch("configmap/old", {"metadata": held, "data": {"changed": value}})
+            with BlockingClient.from_kubeconfig(os.environ["COLLEAGUE"]) as colleague:
+                colleague.patch("configmap/old", {"metadata": {"labels": {"colleague": "4"}}})
+                colleague.create(build("Secret", "theirs"))
+            kube_server.client.patch("secret/theirs", {"metadata": held})
+    """
+    output = run_pytest(tmp_path, source, cluster.flag, COLLEAGUE=str(cluster.path))
+    assert read_outcomes(output) == {"test_change": "PASSED"}, output
+    assert "test_change: secrets/theirs in default appeared, and was kept" in output
+    old = cluster.client.get("configmap/old")
+    assert (old.data, old.metadata.labels) == ({"kept": "1", "changed": "1"}, {"colleague": "4"})
+    assert not old.metadata.finalizers
+    cluster.client.apply(build("ConfigMap", "old", data={"kept": "1", "changed": "5"}), field_manager="owner")
+    assert not cluster.client.get("secret/theirs").metadata.finalizers
+    cluster.client.delete("secret/theirs")
+
+
+def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path):
+    source = """
+        @pytest.fixture
+        def client(kube_server): return kube_server.client
+        def test_delete(client): client.delete("namespace/old")
+        def test_collection(client): client.delete_collection("configmaps", namespace="default")
+        def test_evict(client): client.evict("bare")
+        def test_swallowed(client):
+            with pytest.raises(kube.ApiError): client.delete("configmap/old")
+        def test_scale(client): client.scale("deployment/old", 0)
+        def test_adopt(client): client.create(build_workload("ReplicaSet", "bare"))
+        def test_owner(client):
+            client.apply(build("ConfigMap", "old"), owner=client.create(build("Secret", "owner")))
+        def test_bind(client):
+            spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": "old", "resources": {"requests": {"storage": "1"}}}
+            client.create(build("PersistentVolumeClaim", "a", spec=spec))
+        @pytest.mark.kube_cluster(manifests=build_workload("Deployment", "old", minReadySeconds=1))
+        def test_manifest(client): pass
+        @pytest.mark.kube_cluster(nodes=3)
+        def test_nodes(client): pass
+        @pytest.mark.kube_cluster(programs={"web": "http.server:test"})
+        def test_programs(client): pass
+        @pytest.mark.asyncio
+        async def test_embedded(kube_cluster): pass
+        def test_own_pods(client):
+            client.create(build_workload("Deployment", "web"))
+            client.delete(client.wait_for("pods", label_selector="app=web")[0])
+        def test_typo(kube_server): kube_server.fautls
+    """
+    output = run_pytest(tmp_path, source, cluster.flag)
+    outcomes = {
+        name: why.removesuffix(", which was there before") for name, why in read_outcomes(output).items()
+    }
+    assert outcomes == {
+        "test_delete": "it deletes namespaces/old",
+        "test_collection": "it deletes configmaps/kube-root-ca.crt in default",
+        "test_evict": "it deletes pods/bare in default",
+        "test_swallowed": "it deletes configmaps/old in default",
+        "test_scale": "it changes the spec of deployments.apps/old in default",
+        "test_adopt": "its replicasets.apps/bare in default could take over pods/bare in default",
+        "test_owner": "it gives configmaps/old in default an owner",
+        "test_bind": "its persistentvolumeclaims/a in default could take over persistentvolumes/old",
+        "test_manifest": "it changes the spec of deployments.apps/old in default",
+        "test_nodes": "it asks for 3 nodes, and 2 are ready for pods",
+        "test_programs": "it sets programs",
+        "test_embedded": "it runs one on its event loop",
+        "test_own_pods": "PASSED",
+        "test_typo": "FAILED",
+    }, output
+
+
+def test_the_objects_of_a_session_fixture_last_and_a_token_keeps_its_identity(cluster, tmp_path):
+    source = """
+        from kube.api.types.authentication_v1 import TokenRequest
+        from kube.client.kubeconfig import kubeconfig
+
+        @pytest.fixture(scope="session")
+        def client(kube_kubeconfig):
+            with BlockingClient.from_kubeconfig(kube_kubeconfig) as client:
+                client.create(build("ServiceAccount", "shared"))
+                yield client
+
+        @pytest.mark.parametrize("turn", [1, 2])
+        def test_shared(client, turn):
+            client.create(build("Secret", "own"))
+            token = client.create_subresource("serviceaccount", "shared", "token", TokenRequest()).status.token
+            proxy = kubeconfig.load().checked_connection()
+            for given, error in ((token, "default:shared"), ("wrong", "Unauthorized")):
+                config = kubeconfig.build_kubeconfig("a", proxy.server, ca=proxy.ca, token=given)
+                with BlockingClient.from_kubeconfig(config) as other, pytest.raises(kube.ApiError, match=error):
+                    other.get("secret/own")
+    """
+    output = run_pytest(tmp_path, source, cluster.flag)
+    assert read_outcomes(output) == {"test_shared[1]": "PASSED", "test_shared[2]": "PASSED"}, output
+
+
+@needs.signals
+@pytest.mark.parametrize("existing", ["kube-actors"], indirect=True)
+@pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
+def test_an_interrupted_run_leaves_nothing(cluster, tmp_path, name):
+    source = """
+        def test_forever(kube_server):
+            kube_server.client.create(build("Secret", "a"))
+            print("has created")
+            time.sleep(600)
+    """
+    with start_pytest(tmp_path, source, cluster.flag, "-s", PYTHONUNBUFFERED="1") as process:
+        said(process, "has created")
+        cluster.client.get("secret/a")
+        os.killpg(process.pid, getattr(signal, name))
+        process.communicate()  # the cleanup holds the pipe until it is done
+
+
+def test_only_the_flag_on_the_command_line_and_the_label_open_a_cluster(tmp_path):
+    source = "def test_it(kube_server): kube_server.client.create(build('Secret', 'a'))"
+    with KubeServer(nodes=0) as server:
+        flag = f"--kube-kubeconfig={server.kubeconfig}"
+        command = "label --overwrite namespace kube-system kube-actors.dev/disposable=true"
+        assert command in run_pytest(tmp_path, source, flag)
+        server.client.patch("namespace/kube-system", DISPOSABLE)
+        server.requests.clear()
+        assert "only on the command line" in run_pytest(tmp_path, source, PYTEST_ADDOPTS=f"'{flag}'")
+        assert "can't run in parallel" in run_pytest(tmp_path, source, flag, "-p", "xdist.plugin", "-n2")
+        assert "is not a file" in run_pytest(tmp_path, source, "--kube-kubeconfig=")
+        assert "1 passed" in run_pytest(tmp_path, source, KUBECONFIG=server.kubeconfig)
+        (tmp_path / "pytest.ini").write_text("[pytest]")
+        assert "with an equals sign" in run_pytest(tmp_path, source, "--kube-kubeconfig", server.kubeconfig)
+        assert not list(server.requests)
