@@ -50,6 +50,7 @@ nav:
 - Test with pytest:
   - docs/start/testing-operators.md
   - docs/guides/recipes.md
+  - docs/guides/other-clusters.md
   - docs/guides/testing-services.md
   - docs/guides/test-bench.md
   - docs/guides/snapshots.md

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib.util import find_spec
+from inspect import signature
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
@@ -134,7 +135,10 @@ def _define_cluster_fixture(scope: Any) -> object:
     """pytest-asyncio fixes a fixture's loop at its definition, so each scope needs a fixture."""
     from pytest_asyncio import fixture  # noqa: PLC0415  # lazy import: it may not be installed
 
-    @fixture(name=f"_kube_cluster_on_{scope}_loop", loop_scope=scope)
+    # This plugin loads in every project, also beside a version of pytest-asyncio that has no loop_scope.
+    options: dict[str, Any] = {"loop_scope": scope} if "loop_scope" in signature(fixture).parameters else {}
+
+    @fixture(name=f"_kube_cluster_on_{scope}_loop", **options)
     async def cluster_on_loop(
         request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
     ) -> AsyncIterator["Cluster"]:

@@ -37,6 +37,7 @@ from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.kubelet.simulated.shared_watches import SharedWatches
 
 _POLL_SECONDS: Final = 0.1
+_CERTIFICATE_SECONDS: Final = 10.0
 
 
 class Fleet:
@@ -96,6 +97,7 @@ class Fleet:
             rng.fork("failures") if script is None or script.seed is None else SeededRandom(script.seed)
         )
         ranges: set[int] = set()
+        address = NodeAddress(type="InternalIP", address=configs[0].node_ip)
         for given in configs:
             config = replace(
                 given,
@@ -108,7 +110,7 @@ class Fleet:
                     *(each for each in taints if all(each.key != it.key for it in given.taints)),
                 ),
                 # By default, kube-apiserver prefers a host name, which would not resolve.
-                described=NodeStatus(addresses=(NodeAddress(type="InternalIP", address=given.node_ip),)),
+                described=NodeStatus(addresses=(address,)) if plane.is_real else None,
             )
             node = self._nodes[config.node_name] = StandaloneSimulatedNode(config, shared).reserve_range(
                 ranges
@@ -117,7 +119,7 @@ class Fleet:
             failures.schedule_for_node(node, () if script is None else script.failures, failure_rng)
         router = cast("KubeletStreamingAPI", _PodRouter(self._watches, self._nodes))
         api.serve(router, configs[0], self._sign_certificate() if plane.is_real else None)
-        tasks.start(self._report_readiness(on_ready), name="readiness")
+        tasks.start(self._report_readiness(api, on_ready), name="readiness")
 
     def _create_node_client(self, name: str) -> TypedClient:
         transport = FaultInjectingNodeTransport(name, self._watches.create_view, self._system.clock)
@@ -132,12 +134,15 @@ class Fleet:
             client_certificate_data=pair.certificate.decode(), client_key_data=pair.key.decode()
         )
 
-    async def _report_readiness(self, on_ready: Callable[[], None]) -> None:
+    async def _report_readiness(self, api: KubeletApi, on_ready: Callable[[], None]) -> None:
         for name, machine in self._nodes.items():
             while machine.ref is not None:  # the script may have powered it off
                 if (node := self._watches.nodes.lister.get("", name)) is not None and is_node_ready(node):
                     break
                 await self._system.clock.sleep(_POLL_SECONDS)
+        with suppress(TimeoutError):  # without a signer, only logs and exec are missing
+            async with asyncio.timeout(_CERTIFICATE_SECONDS):
+                await api.certified.wait()
         on_ready()
 
     async def _free_names(self, names: set[str]) -> None:

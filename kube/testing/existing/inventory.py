@@ -10,7 +10,6 @@ from kube.testing.existing.upstream import Tree, Upstream
 _READ_WHOLE: Final = ("events", "persistentvolumes", "statefulsets.apps")
 """Of all other resources, the metadata is enough."""
 _DUPLICATE_GROUP: Final = "events.k8s.io"
-_TIMEOUT_SECONDS: Final = 30.0
 
 
 class Endpoint(NamedTuple):
@@ -95,9 +94,8 @@ async def take_inventory(whole: Upstream, only_metadata: Upstream) -> Inventory:
 
     async def read(upstream: Upstream, group: str, path: str, key: str) -> list[Any]:
         try:
-            async with asyncio.timeout(_TIMEOUT_SECONDS):
-                return (await upstream.request("GET", path) or {}).get(key) or []
-        except (ApiError, TimeoutError):
+            return (await upstream.request("GET", path) or {}).get(key) or []
+        except ApiError:
             found.unread_groups.add(group)
             return []
 

@@ -5,6 +5,7 @@ Each line of its input names a command. Each line of its output is a JSON object
 
 import os
 import shlex
+import signal
 import sys
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
@@ -32,7 +33,6 @@ from kube.testing.existing.recorder import Recorder
 from kube.testing.existing.upstream import Tree, Upstream
 
 LABEL: Final = "kube-actors.dev/disposable"
-_CONNECT_SECONDS: Final = 30.0
 
 
 class ProxyProcess:
@@ -72,11 +72,7 @@ class ProxyProcess:
         return {"kubeconfig": str(path), "url": server.url, "server": self._upstream.connection.server}
 
     async def _require_label(self) -> None:
-        try:
-            async with asyncio.timeout(_CONNECT_SECONDS):
-                namespace = await self._upstream.request("GET", "/api/v1/namespaces/kube-system") or {}
-        except TimeoutError:
-            raise KubeconfigError(f"{self._upstream.connection.server} does not respond") from None
+        namespace = await self._upstream.request("GET", "/api/v1/namespaces/kube-system") or {}
         if namespace.get("metadata", {}).get("labels", {}).get(LABEL) != "true":
             raise KubeconfigError(
                 f"the cluster at {self._upstream.connection.server} is not marked as disposable. "
@@ -86,7 +82,10 @@ class ProxyProcess:
 
     async def begin(self) -> Tree:
         await self._require_label()  # a tunnel may lead to another cluster by now
-        self._recorder.journals.append(Journal(await self._take_inventory()))
+        now = await self._take_inventory()
+        for journal in self._recorder.journals:
+            journal.select_own(now)  # a test may delete the pods of a session's Deployment
+        self._recorder.journals.append(Journal(now))
         return await self.refusals()
 
     async def refusals(self) -> Tree:
@@ -119,7 +118,11 @@ class ProxyProcess:
 
     async def _end_all(self) -> None:
         while self._recorder.journals:
-            for failure in (await self.end())["failures"]:
+            try:
+                failures = (await self.end())["failures"]
+            except ApiError as error:
+                failures = [f"the cleanup has failed: {error}"]
+            for failure in failures:
                 sys.stderr.write(f"--kube-kubeconfig: {failure}\n")
 
     async def _take_inventory(self) -> Inventory:
@@ -140,4 +143,7 @@ async def serve(path: Path) -> None:
 
 
 if __name__ == "__main__":
+    signal.signal(
+        signal.SIGTERM, lambda *_: None
+    )  # a CI job sends it to all its processes, and pytest's end follows
     asyncio.run(serve(Path(sys.argv[1])))

@@ -134,7 +134,8 @@ class Recorder:
         return any(item.uid in each.created for each in self.journals)
 
     def _is_older(self, item: Item) -> bool:
-        return not self._is_created(item) and self.journals[0].before.may_contain(item)
+        is_own = any(item.uid in each.own for each in self.journals)
+        return not is_own and any(each.before.may_contain(item) for each in self.journals)
 
     def _refuse(self, what: str) -> ApiError:
         """The status is not 403, which a test of permissions would take for the cluster's answer."""

@@ -17,7 +17,9 @@ from kube.base.process.forks import close_in_forks
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import ClusterConfig
 from kube.cluster.manifests import apply_to_new_store
-from kube.testing.blocking import BlockingProxy
+from kube.sdk.controller import Controller, Operator
+from kube.sdk.installation import has_webhooks
+from kube.testing.blocking import BlockingContext, BlockingProxy
 from kube.testing.blocking_client import BlockingClient
 from kube.testing.thread import KubeServer
 
@@ -52,6 +54,11 @@ class ExistingServer(KubeServer):
         if name[0] != "_" and name in dir(Cluster()):
             skip(f"it uses {name}")
         raise AttributeError(f"'KubeServer' object has no attribute {name!r}")
+
+    def running(self, controller: "Controller[Any] | Operator", **options: Any) -> BlockingContext[str]:
+        if has_webhooks(controller):
+            skip("it runs webhooks in process")
+        return super().running(controller, **options)
 
     def prepare(self, settings: Mapping[str, Any]) -> None:
         """Skips the test if the cluster lacks what its marker asks for, and applies its manifests."""

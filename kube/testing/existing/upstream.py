@@ -13,6 +13,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.forward import proxy_request_to_backend
 from kube.apiserver.http.messages import JSON, HandlerResponse, HttpRequest
 from kube.base.streams import open_connection
+from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
@@ -22,6 +23,7 @@ from kube.client.tls import create_tls_context
 
 Tree = dict[str, Any]
 _ONLY_METADATA: Final = f"application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{JSON}"
+_TIMEOUT_SECONDS: Final = 30.0
 _CONTENT_TYPES: Final = {"PATCH": "application/merge-patch+json"}
 
 
@@ -49,10 +51,12 @@ class Upstream(HTTPTransport):
         """Returns None if the object is not found. Raises ApiError."""
         data = b"" if body is None else msgspec.json.encode(body)
         content_type = _CONTENT_TYPES.get(method, JSON) if data else ""
-        async with self._limit_concurrency(method.lower(), "", ""):
-            status, answer = await self.send_raw(
-                HTTPRequest(method, path, tuple(query.items()), data, content_type)
-            )
+        outgoing = HTTPRequest(method, path, tuple(query.items()), data, content_type)
+        try:
+            async with self._limit_concurrency(method.lower(), "", ""), asyncio.timeout(_TIMEOUT_SECONDS):
+                status, answer = await self.send_raw(outgoing)
+        except TimeoutError:
+            raise ConnectionFailedError(f"{self._server}{path}: no response") from None
         if status == 404:
             return None
         tree = decode_object(answer)

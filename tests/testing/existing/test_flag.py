@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from kube.testing import BlockingClient, KubeServer
-from tests.e2e.harness import REPOSITORY, said, wait_until
+from tests.e2e.harness import REPOSITORY, first_kubectl, said, wait_until
 from tests.platforms import needs
 from tests.real_control_plane import real_control_plane, running_kubelet
 from tests.testing.existing.project import (
@@ -149,6 +149,35 @@ def test_everything_that_a_test_has_created_is_gone_before_the_next_one(cluster,
     assert "appeared" not in output
 
 
+def test_kubectl_works_through_the_proxy_and_servers_that_have_ended_block_no_cleanup(cluster, tmp_path):
+    source = """
+        ENDED = {"name": "ended", "namespace": "default"}
+        SCHEMA = {"openAPIV3Schema": {"type": "object"}}
+        CRD = build("CustomResourceDefinition", "sites.example.com", "apiextensions.k8s.io/v1", spec={
+            "group": "example.com", "scope": "Namespaced", "names": {"kind": "Site", "plural": "sites"},
+            "versions": [{"name": name, "served": True, "storage": name == "v1", "schema": SCHEMA} for name in ("v1", "v2")],
+            "conversion": {"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": {"service": ENDED}}},
+        })
+        API = build("APIService", "v1.ended.example.com", "apiregistration.k8s.io/v1", spec={
+            "group": "ended.example.com", "version": "v1", "service": ENDED, "insecureSkipTLSVerify": True,
+            "groupPriorityMinimum": 1, "versionPriority": 1,
+        })
+
+        def kubectl(command, **variables):
+            return subprocess.check_output([os.environ["KUBECTL"], *command.split()], env=os.environ | variables, text=True)
+
+        def test_it(kube_server):
+            kubectl("create namespace new")  # as protobuf
+            kubectl("run web --image=web")
+            kubectl("wait pod/web --for=condition=Ready")
+            for value in ("true", "false"):
+                assert kubectl("exec web -- echo hello", KUBECTL_REMOTE_COMMAND_WEBSOCKETS=value) == "hello\\n"
+            kube_server.client.apply([CRD, build("Site", "a", "example.com/v1", {"namespace": "new"}), API])
+    """
+    output = run_pytest(tmp_path, source, cluster.flag, KUBECTL=first_kubectl())
+    assert read_outcomes(output) == {"test_it": "PASSED"}, output
+
+
 def test_older_objects_are_restored_and_what_others_do_meanwhile_is_kept(cluster, tmp_path):
     source = """
         @pytest.mark.kube_cluster(manifests=[build("Namespace", "old"), build("ConfigMap", "old", data={"new": "2"})])
@@ -196,6 +225,8 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         def test_programs(client): pass
         @pytest.mark.asyncio
         async def test_embedded(kube_cluster): pass
+        def test_webhook(kube_server):
+            kube_server.running(kube.Operator(webhooks=[kube.Webhook("pods", validate=lambda _: None)]))
         def test_own_pods(client):
             client.create(build_workload("Deployment", "web"))
             client.delete(client.wait_for("pods", label_selector="app=web")[0])
@@ -218,6 +249,7 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         "test_nodes": "it asks for 3 nodes, and 2 are ready for pods",
         "test_programs": "it sets programs",
         "test_embedded": "it runs one on its event loop",
+        "test_webhook": "it runs webhooks in process",
         "test_own_pods": "PASSED",
         "test_typo": "FAILED",
     }, output
