@@ -216,7 +216,7 @@ class Client(TypedClient):
         A ServiceAccount is the user ``system:serviceaccount:NAMESPACE:NAME``.
         """
         key = user, (groups,) if isinstance(groups, str) else tuple(groups)
-        if not all(isinstance(each, str) and each.strip() and each.isprintable() for each in (user, *key[1])):
+        if not all(each.strip() and each.isprintable() for each in (user, *key[1])):
             raise ValueError('pass names, as in as_user("ada", groups=["developers"])')
         if self._is_closed:
             raise ClientClosedError

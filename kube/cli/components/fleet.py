@@ -89,7 +89,8 @@ class Fleet:
             client_of=self._create_node_client,
             simulation=script,
             assume_success=assume_success,
-            program_records=ProgramRecords(()),
+            # Only our own control plane records programs, and the check costs a request for each container.
+            program_records=None if plane.is_real else ProgramRecords(()),
         )
         tasks.start(self._watches.pods.run(), name="pods")
         tasks.start(self._watches.nodes.run(), name="nodes")

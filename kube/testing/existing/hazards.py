@@ -6,6 +6,8 @@ from typing import Final
 from kube.testing.existing.inventory import Inventory, Item
 from kube.testing.existing.upstream import Tree
 
+_AUTOSCALERS: Final = "horizontalpodautoscalers.autoscaling"
+_BOUND: Final = "pv.kubernetes.io/bind-completed"
 _ADOPTS: Final = {
     "daemonsets.apps": "pods",
     "deployments.apps": "replicasets.apps",
@@ -18,7 +20,7 @@ _FIXED_SPECS: Final = {
     *_ADOPTS,
     "cronjobs.batch",
     "customresourcedefinitions.apiextensions.k8s.io",
-    "horizontalpodautoscalers.autoscaling",
+    _AUTOSCALERS,
     "persistentvolumeclaims",
     "persistentvolumes",
 }
@@ -47,6 +49,11 @@ def list_unattached_objects(resource: str, namespace: str, before: Inventory) ->
         found += [each for each in volumes if not each.spec.get("claimRef", {}).get("uid")]
     if resource == "statefulsets.apps":
         found += [each for each in neighbours if each.resource == "persistentvolumeclaims"]
+    if resource == "persistentvolumes":
+        claims = before.select("persistentvolumeclaims")
+        found += [each for each in claims if _BOUND not in (each.metadata.get("annotations") or {})]
+    if resource == _AUTOSCALERS:
+        found += [each for each in neighbours if each.resource in _ADOPTS]
     if resource == "services":
         services = {each.name for each in neighbours if each.resource == "services"}
         found += [each for each in neighbours if each.resource == "endpoints" and each.name not in services]
@@ -55,11 +62,13 @@ def list_unattached_objects(resource: str, namespace: str, before: Inventory) ->
 
 def would_take_over(new: Item, old: Item) -> bool:
     """``old`` comes from ``list_unattached_objects``. In doubt, the answer is yes."""
+    if new.resource == _AUTOSCALERS:
+        return bool(new.spec["scaleTargetRef"]["name"] == old.name)
     match old.resource:
         case "endpoints":
             return old.name == new.name
         case "persistentvolumeclaims":
-            return is_claim_of(new, old)
+            return new.resource == "persistentvolumes" or is_claim_of(new, old)
         case "persistentvolumes" if new.resource == "persistentvolumeclaims":
             return _may_bind(new.spec, old, "")
         case "persistentvolumes":

@@ -212,6 +212,11 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
             with pytest.raises(kube.ApiError): client.delete("configmap/old")
         def test_scale(client): client.scale("deployment/old", 0)
         def test_adopt(client): client.create(build_workload("ReplicaSet", "bare"))
+        def test_autoscale(client):
+            spec = {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "old"}, "maxReplicas": 1}
+            client.create(build("HorizontalPodAutoscaler", "a", "autoscaling/v2", spec=spec))
+        def test_taint(client):
+            client.patch(client.list("nodes")[0], {"spec": {"taints": [{"key": "a", "effect": "NoExecute"}]}})
         def test_owner(client):
             client.apply(build("ConfigMap", "old"), owner=client.create(build("Secret", "owner")))
         def test_bind(client):
@@ -243,6 +248,8 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         "test_swallowed": "it deletes configmaps/old in default",
         "test_scale": "it changes the spec of deployments.apps/old in default",
         "test_adopt": "its replicasets.apps/bare in default could take over pods/bare in default",
+        "test_autoscale": "its horizontalpodautoscalers.autoscaling/a in default could take over deployments.apps/old in default",
+        "test_taint": f"it evicts the pods of nodes/{cluster.client.list('nodes')[0].metadata.name}",
         "test_owner": "it gives configmaps/old in default an owner",
         "test_bind": "its persistentvolumeclaims/a in default could take over persistentvolumes/old",
         "test_manifest": "it changes the spec of deployments.apps/old in default",
