@@ -7,13 +7,12 @@ import pytest
 
 from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.bench import BenchmarkError
-from kube.bench.reporting import page
+from kube.bench.reporting import compare, page
 from kube.bench.rows import Measurement
 from kube.bench.running.durability import check_durability
 from kube.bench.running.failover import check_delivery
 from kube.bench.running.observer import Tracked
 from kube.bench.running.operations import Operation
-from kube.cli.bench import compare
 from kube.cli.bench import run as run_command
 from tests.bench.manifests import deployment, obj, plan_of, pod, save_steps, service
 from tests.bench.running.test_preparation import prepare

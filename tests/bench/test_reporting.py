@@ -10,11 +10,10 @@ from msgspec.structs import replace
 from kube.bench import rows
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
-from kube.bench.reporting import busy, overview, page
+from kube.bench.reporting import busy, compare, overview, page
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, Timeline
 from kube.bench.running.monitor import build_step_timelines
-from kube.cli.bench import compare
 
 
 def build_result(count, step="create", **fields):

@@ -21,10 +21,11 @@ from kube.bench.http.kubeconfig import endpoint_of
 from kube.bench.http.load import Generator
 from kube.bench.inputs.nodes import choose_node_groups
 from kube.bench.inputs.plan import FILES, SHIPPED, Plan
+from kube.bench.reporting import compare
 from kube.bench.reporting.results import Result, Row
 from kube.bench.running import runner
 from kube.bench.running.monitor import OverloadDetector
-from kube.cli.bench import command, compare
+from kube.cli.bench import command
 from kube.cli.bench import run as run_command
 from kube.testing import KubeServer
 from tests.cli.bench.test_command import EXAMPLE, kubeconfig_of

@@ -4,9 +4,8 @@ import secrets
 
 from msgspec.structs import replace
 
-from kube.bench.reporting import busy
+from kube.bench.reporting import busy, compare
 from kube.bench.reporting.results import Result
-from kube.cli.bench import compare
 
 TURNS = compare.LOOKS[0]
 TIME_LIMIT = 900

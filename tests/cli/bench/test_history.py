@@ -12,8 +12,9 @@ import click
 import msgspec
 import pytest
 
+from kube.bench.reporting import compare
 from kube.bench.reporting.results import Check, Result, Row
-from kube.cli.bench import command, compare, turns
+from kube.cli.bench import command, turns
 from kube.cli.bench.history import check_folder, save_run
 from tests.cli.bench.test_command import EXAMPLE, LINUX, QUIET, kubeconfig_of, operator_arguments, saved
 from tests.e2e.harness import kube

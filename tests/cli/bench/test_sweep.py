@@ -8,9 +8,9 @@ import click
 import pytest
 
 from kube.bench.inputs.plan import Plan
-from kube.bench.reporting import page
+from kube.bench.reporting import compare, page
 from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, as_csv
-from kube.cli.bench import command, compare, turns
+from kube.cli.bench import command, turns
 from kube.cli.bench.sweep import join_results
 from tests.cli.bench.test_command import QUIET, in_a_folder_of_its_own, options, saved  # noqa: F401  # a fixture
 from tests.cli.bench.test_history import RESULTS, exit_status

@@ -7,8 +7,9 @@ import click
 import pytest
 
 from kube.bench.harness import Parser
+from kube.bench.reporting import compare
 from kube.bench.reporting.results import Result, Row
-from kube.cli.bench import command, compare, run, sides, turns
+from kube.cli.bench import command, run, sides, turns
 from tests.bench.manifests import deployment, save
 from tests.cli.bench.test_command import in_a_folder_of_its_own, saved  # noqa: F401  # a fixture
 from tests.cli.bench.test_history import exit_status

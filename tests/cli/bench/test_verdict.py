@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from kube.bench.reporting import busy
+from kube.bench.reporting import busy, compare
 from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Result, Row
-from kube.cli.bench import compare, turns
-from kube.cli.bench.significance import t_tail
+from kube.bench.reporting.significance import t_tail
+from kube.cli.bench import turns
 from tests.cli.bench.test_command import LINUX, QUIET
 
 

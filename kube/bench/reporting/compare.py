@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from kube.apimachinery.json.text import JsonLimitError, require_limited_depth
 from kube.base import text
+from kube.bench.errors import BenchmarkError
 from kube.bench.reporting import busy
 from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
-from kube.cli.bench.significance import estimate_paired, estimate_unpaired
-from kube.cli.errors import CommandError
+from kube.bench.reporting.significance import estimate_paired, estimate_unpaired
 
 LEVEL = 0.05
 """The highest probability that a comparison of unchanged code calls any row better or worse."""
@@ -52,17 +52,17 @@ COUNTER = "per object"
 
 
 def read(path: Path) -> Result:
-    """Raises CommandError."""
+    """Raises BenchmarkError."""
     try:
         data = require_limited_depth(text.decode_and_normalize_text(path.read_bytes()).encode())
         return _correct_labels(msgspec.convert(json.loads(data), Result, strict=False))
     except OSError as error:
-        raise CommandError(f"cannot read {path}: {error.strerror}") from None
+        raise BenchmarkError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
         why = f"line {error.lineno} is not JSON: {error.msg}"
     except (text.EncodingError, msgspec.ValidationError, JsonLimitError) as error:
         why = str(error)
-    raise CommandError(f"{path} is not a result of kube bench: {why}")
+    raise BenchmarkError(f"{path} is not a result of kube bench: {why}")
 
 
 def _correct_labels(result: Result) -> Result:
@@ -177,15 +177,17 @@ def _rows_only_in(result: Result, other: Result) -> list[str]:
 
 
 def compare(before: Result, after: Result) -> Result:
-    """Returns a result with both sides of each row, and the changes as its summary. Raises CommandError."""
+    """Returns a result with both sides of each row, and the changes as its summary. Raises BenchmarkError."""
     if before.benchmark != after.benchmark:
-        raise CommandError(
+        raise BenchmarkError(
             f"these are results of different benchmarks: {before.benchmark} and {after.benchmark}"
         )
     changes = compare_rows(before, after)
     invalid = before.invalid + after.invalid
     if not changes and not invalid:
-        raise CommandError("the results have no row in common; run the benchmark twice with the same options")
+        raise BenchmarkError(
+            "the results have no row in common; run the benchmark twice with the same options"
+        )
     rows, summary = [], [["", "before", "after", "unit", "change", "verdict"]]
     for first, second, outcome, _ in changes:
         if second.is_detail and second.chart == PERCENTILES:
