@@ -87,7 +87,9 @@ def run_benchmark(
             flags.append("--yes")
         if expect_broken_pods:
             flags.append("--expect-broken-pods")
-        result = json.loads(_run_command([*flags, "--", str(Path(file).expanduser())]))
+        path = Path(file).expanduser()
+        name = str(path.absolute() if str(path).startswith("-") else path)
+        result = json.loads(_run_command([*flags, name]))
     if result["invalid"]:
         raise BenchmarkError(f"the run is invalid: {'; '.join(result['invalid'])}")
     return BenchmarkResult(

@@ -15,10 +15,13 @@ from kube.base.chance import SeededRandom
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.scenarios.inputs.arrivals import generate_arrivals
 from kube.scenarios.inputs.definition import Arrivals, Count, Manifest
-from kube.scenarios.inputs.values import RatePerSecond, Seconds, SecondsWithUnit
+from kube.scenarios.inputs.values import RatePerSecond, Seconds
 
 ACTIONS = ("create", "patch", "scale", "churn", "delete", "get")
+"""The steps that send requests."""
+IDLE_SECONDS = Seconds(10)
 MOST_CONNECTIONS = 10_000
+_ALL_ACTIONS = (*ACTIONS, "idle", "restart")
 
 
 class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -66,6 +69,8 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     churn: str = ""
     delete: str = ""
     get: str = ""
+    idle: str = ""
+    restart: str = ""
     object: str = ""
     body: dict[str, Any] | None = field(name="with", default=None)
     type: Literal["strategic", "merge", "apply"] | None = None
@@ -82,8 +87,16 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     faults: tuple[Fault, ...] = ()
 
     def __post_init__(self) -> None:
-        if sum(bool(getattr(self, name)) for name in ACTIONS) != 1:
-            raise ValueError(f"a step has exactly one of {', '.join(ACTIONS)}, with the name of a workload")
+        if sum(bool(getattr(self, name)) for name in _ALL_ACTIONS) != 1:
+            raise ValueError(
+                f"a step has exactly one of {', '.join(_ALL_ACTIONS)}, with the name of a workload"
+            )
+        if not self.has_load:
+            for name in ("rate", "arrivals", "connections", "watchers", "faults"):
+                if getattr(self, name):
+                    raise FieldError(name, f"{self.action} sends no load")
+            if self.readers != Readers():
+                raise FieldError("readers", f"{self.action} sends no load")
         if bool(self.scale) != (self.replicas is not None):
             raise FieldError("replicas", "scale and replicas are given together")
         if bool(self.patch) != bool(self.body):
@@ -97,7 +110,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise FieldError("rate", "give either rate or arrivals")
         if self.arrivals and self.arrivals.trace:
             raise FieldError("arrivals", "only scenarios read traces: use poisson or burst", "trace")
-        if self.duration is not None and (self.count or not self.is_paced):
+        if self.duration is not None and not self.idle and (self.count or not self.is_paced):
             raise FieldError("duration", "it needs rate or arrivals, and replaces count")
         for name in ("duration", "timeout"):
             if getattr(self, name) == 0:
@@ -105,7 +118,15 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def action(self) -> str:
-        return next(name for name in ACTIONS if getattr(self, name))
+        return next(name for name in _ALL_ACTIONS if getattr(self, name))
+
+    @property
+    def has_load(self) -> bool:
+        return not self.idle and not self.restart
+
+    @property
+    def patches_only_metadata(self) -> bool:
+        return set(self.body or ()) == {"metadata"}
 
     @property
     def workload(self) -> str:
@@ -160,7 +181,11 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def describe_load(self) -> str:
         given = self.arrivals
-        if self.rate:
+        if self.idle:
+            pace = f"for {self.duration:g} s"
+        elif self.restart:
+            pace = "under a new process"
+        elif self.rate:
             pace = f"at {self.rate:g}/s"
         elif given and given.poisson:
             pace = f"at random, {given.poisson:g}/s on average"
@@ -183,12 +208,13 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     row: str
     step: str = ""
-    max: SecondsWithUnit | None = None
-    min: RatePerSecond | None = None
+    max: str | int | float | None = None
+    min: str | int | float | None = None
+    """The row decides on the unit."""
 
     def __post_init__(self) -> None:
         if (self.max is None) == (self.min is None):
-            raise ValueError("it needs either max, for a time, or min, for a rate")
+            raise ValueError("it needs either max, for a time or a cost, or min, for a rate")
 
 
 class WorkloadFile(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kube.base.process.usage import read_cpu_clock, read_memory_bytes
@@ -71,6 +71,15 @@ def require_linux() -> None:
 def processor_seconds(pids: Iterable[int]) -> float:
     """Returns the total CPU time of these processes so far."""
     return sum(map(read_cpu_clock, pids))
+
+
+def read_run_queue_seconds(pid: int, thread: str = "*") -> float:
+    """Returns how long the threads of a process have waited for a processor, or 0 if the system does not report it."""
+    nanoseconds = 0
+    with suppress(OSError):  # a thread can end at any time
+        for path in Path(f"/proc/{pid}/task").glob(f"{thread}/schedstat"):
+            nanoseconds += int(path.read_text().split()[1])
+    return nanoseconds / 1e9
 
 
 def megabytes(pid: int | str = "self", kind: str = "VmRSS") -> float:

@@ -1,8 +1,7 @@
 """What a step measures, and the rows that it becomes. Does no I/O."""
 
 from array import array
-from collections import defaultdict
-from collections.abc import Mapping
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from math import ceil
 from statistics import median
@@ -19,6 +18,7 @@ from kube.bench.reporting.results import (
     Check,
     Failure,
     Row,
+    Threshold,
     figure,
 )
 
@@ -29,6 +29,18 @@ COPY_GONE = "copy gone"
 WATCH_LAG = "watch lag"
 WRITE_PAUSE = "write pause"
 WITHOUT_QUORUM = "time without quorum"
+TIME_UNTIL_SERVED = "time until served"
+COPY_CHANGES = "copy changes"
+PER_OBJECT = "per object"
+_COSTS = {
+    # The name in a step, with the name for the whole run and the unit.
+    "operator requests": ("requests: all", PER_OBJECT),
+    "operator writes": ("requests: writes", PER_OBJECT),
+    "operator failed requests": ("requests: failed", PER_OBJECT),
+    "operator CPU per object": ("operator: processor time for each object", "ms"),
+    "operator peak memory": ("operator: peak memory", "MiB"),
+}
+TOTAL_COSTS = {name: unit for name, unit in _COSTS.values() if name != "requests: writes"}
 HEALTH_ROWS = {
     f"{POD_HEALTH}: restarts": "restarts",
     f"{POD_HEALTH}: lost readiness": "times",
@@ -37,6 +49,18 @@ HEALTH_ROWS = {
 COLUMNS = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
 ALL_COLUMNS = {"p50": 50, "p90": 90} | COLUMNS
 _VERBS = {"churn": ("delete", "create"), "scale": ("patch",)}
+
+
+@dataclass
+class Costs:
+    """What an operator has used in a step. None stands for what could not be measured."""
+
+    requests: Counter[str] | None
+    """The keys are ``all``, ``writes``, ``failed``, and names such as ``patch pods/status``."""
+    processor_time: float | None
+    memory: float | None
+    changes: int = 0
+    is_incomplete: bool = False
 
 
 @dataclass
@@ -56,6 +80,19 @@ class Measurement:
     unowned_pods: int = 0
     sample: Sample = field(default_factory=Sample)
     notes: list[str] = field(default_factory=list)
+    costs: Costs | None = None
+    time_until_served: float | None = None
+    is_reaction_unseen: bool = False
+    """Whether the copies were done without the operator, so that their times say nothing about it."""
+
+    lateness: "array[float]" = field(default_factory=lambda: array("d"))
+    """By how much the generator itself has delayed each arrival. This and the next five fields locate a bottleneck."""
+    is_generator_overloaded: bool = False
+    server_demand: float = 0.0
+    """The share of the step in which the server had a processor or waited for one."""
+    has_seen_pods: bool = False
+    operator_running: float = 0.0
+    operator_queued: float = 0.0
 
     failures: list[Failure] = field(default_factory=list)
     """This field and the following are for a step with faults."""
@@ -101,30 +138,113 @@ def _list_times(step: Step, *, is_watched: bool = True, may_start_pods: bool = T
     return names + [f"{verb} latency" for verb in (*_VERBS.get(step.action, [step.action]), *readers)]
 
 
-def list_possible_rows(step: Step, *, is_watched: bool, may_start_pods: bool) -> dict[str, str]:
+def list_possible_rows(
+    step: Step, *, is_watched: bool, may_start_pods: bool, has_operator: bool = False
+) -> dict[str, str]:
     """Maps the rows that can have a threshold to their units."""
+    costs = {name: unit for name, (_, unit) in _COSTS.items() if has_operator}
+    if not step.has_load:
+        served = {TIME_UNTIL_SERVED: "ms"} if step.restart else {}
+        return served | costs | ({COPY_CHANGES: "per copy"} if has_operator else {})
     times = _list_times(step, is_watched=is_watched, may_start_pods=may_start_pods)
     rates = ["throughput", "pod throughput"] if POD_TIMES[-1] in times else ["throughput"]
-    durations = [f"{name} {column}" for name in times for column in COLUMNS]
+    if has_operator and step.patches_only_metadata:
+        times = [each for each in times if each != COPY_READY]
+        rates = []
+    durations = [
+        f"{name} {column}" for name in times for column in _list_columns(name, has_operator=has_operator)
+    ]
     if step.faults:
         durations += [WRITE_PAUSE, WITHOUT_QUORUM]
-    return dict.fromkeys(rates, "1/s") | dict.fromkeys(durations, "ms")
+    return dict.fromkeys(rates, "1/s") | dict.fromkeys(durations, "ms") | costs
 
 
-def add_rows(
-    report: Report, step: Step, measurement: Measurement, titles: Mapping[str, str] | None = None
-) -> None:
-    """``titles`` replaces the names of some rows. A time has a p90 only if that has a title."""
-    titles = titles or {}
+def _list_columns(time: str, *, has_operator: bool) -> dict[str, int]:
+    return ALL_COLUMNS if has_operator and time == COPY_READY else COLUMNS
 
+
+def is_time_limit(threshold: Threshold) -> bool:
+    return not threshold.is_minimum and threshold.row.rpartition(" ")[2] in ALL_COLUMNS
+
+
+def name_row(step: str, row: str, *, is_only_step: bool) -> str:
+    """The costs of a run's only step are those of the whole run, and are not listed twice."""
+    if is_only_step and row.startswith("operator "):
+        return _name_total(row)
+    return f"{step}: {row}"
+
+
+def _name_total(row: str) -> str:
+    return _COSTS[row][0] if row in _COSTS else f"requests: {row.removeprefix('operator ')}"
+
+
+def add_costs(report: Report, step: str, costs: Costs, objects: int) -> None:
+    """Without a step, adds the rows of the whole run. A request that only some runs make counts as 0 in the others."""
+
+    def find_row(name: str, unit: str, **fields: object) -> Row:
+        # Up to release 0.9.0, counts ended after ten seconds.
+        definition = 1 if unit == "MiB" else 2
+        title = f"{step}: {name}" if step else _name_total(name)
+        row = report.row(title, unit, definition=definition, **fields)
+        row.is_incomplete |= costs.is_incomplete
+        return row
+
+    if costs.requests is not None:
+        chart = f"{step}: requests" if step else "Requests"
+        names = {"all": "requests", "writes": "writes", "failed": "failed requests"}
+        earlier_runs = len(find_row("operator requests", PER_OBJECT, chart=chart).samples)
+        for key in dict.fromkeys([*names, *dict(costs.requests.most_common())]):
+            if step or key != "writes":
+                row = find_row(f"operator {names.get(key, key)}", PER_OBJECT, chart=chart)
+                row.is_detail = key not in ("all", "writes")
+                row.samples += [0.0] * (earlier_runs - len(row.samples))
+                row.samples.append(costs.requests[key] / objects)
+        for row in report.result.rows:
+            if row.chart == chart and len(row.samples) == earlier_runs:
+                row.samples.append(0.0)
+    if costs.processor_time is not None:
+        row = find_row("operator CPU per object", "ms", chart="The operator's processor time")
+        row.samples.append(1e3 * costs.processor_time / objects)
+    if costs.memory is not None:
+        find_row("operator peak memory", "MiB").samples.append(costs.memory)
+
+
+def sum_costs(steps: list[Costs]) -> Costs:
+    first = steps[0]
+    return Costs(
+        None if first.requests is None else sum((each.requests or Counter() for each in steps), Counter()),
+        None if first.processor_time is None else sum(each.processor_time or 0 for each in steps),
+        None if first.memory is None else max(each.memory or 0 for each in steps),
+        is_incomplete=any(each.is_incomplete for each in steps),
+    )
+
+
+def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
+    """Adds all rows of the step, except for the operator's costs."""
+    if step.has_load:
+        _add_load_rows(report, step, measurement)
+    elif measurement.costs:
+        if measurement.time_until_served is not None:
+            row = report.row(f"{step.name}: {TIME_UNTIL_SERVED}", "ms")
+            row.samples.append(1e3 * measurement.time_until_served)
+        row = report.row(f"{step.name}: {COPY_CHANGES}", "per copy")
+        row.samples.append(measurement.costs.changes / step.total)
+        row.is_incomplete |= measurement.costs.is_incomplete
+    add_guarantees(report, step, measurement)
+    for note in measurement.notes:
+        report.note(f"{step.name}: {note}")
+
+
+def _add_load_rows(report: Report, step: Step, measurement: Measurement) -> None:
     def add(name: str, unit: str, value: float, **fields: object) -> Row:
-        row = report.row(titles.get(name, f"{step.name}: {name}"), unit, **fields)
+        row = report.row(f"{step.name}: {name}", unit, **fields)
         row.samples.append(value)
         row.is_incomplete |= measurement.is_incomplete
         return row
 
     sample = measurement.sample
-    add("throughput", "1/s", sample.rate, better="more", definition=2)
+    if not measurement.is_reaction_unseen:
+        add("throughput", "1/s", sample.rate, better="more", definition=2)
     if measurement.write_pause is not None:
         add(WRITE_PAUSE, "ms", 1e3 * measurement.write_pause)
     if step.faults:
@@ -136,7 +256,7 @@ def add_rows(
     for name in dict.fromkeys([*_list_times(step), *measurement.times]):
         if ordered := sorted(measurement.times[name]):
             tail = 99 if supports_percentile(len(ordered), 99) else 100
-            for column, rank in (ALL_COLUMNS if f"{name} p90" in titles else COLUMNS).items():
+            for column, rank in _list_columns(name, has_operator=bool(measurement.costs)).items():
                 row = add(f"{name} {column}", "ms", _milliseconds(ordered, rank), chart=PERCENTILES)
                 if not supports_percentile(len(ordered), rank):
                     row.too_few_values = len(ordered)
@@ -151,9 +271,6 @@ def add_rows(
     if sample.server is not None:
         add("server CPU", "s", sample.server, chart=SERVER_CHART)
     add("generator CPU", "s", sample.generator * sample.seconds, chart=GENERATOR_CHART, is_detail=True)
-    add_guarantees(report, step, measurement)
-    for note in measurement.notes:
-        report.note(f"{step.name}: {note}")
 
 
 def add_guarantees(report: Report, step: Step, measurement: Measurement) -> None:
@@ -182,11 +299,11 @@ def _milliseconds(ordered: list[float], rank: float) -> float:
 
 
 def summarize(rows: list[Row]) -> list[list[str]]:
-    """Returns a table with the percentiles of each time on one line. Each cell is the median of the runs."""
+    """Returns a table with the percentiles of each time on one line. Each cell has the median and the spread of the runs."""
     lines: dict[tuple[str, str], dict[str, str]] = defaultdict(dict)
     for row in rows:
         name, column = row.name.rsplit(" ", 1) if row.chart == PERCENTILES else (row.name, "value")
-        lines[name, row.mark(row.unit)][column] = "" if row.too_few_values else figure(row.median)
+        lines[name, row.mark(row.unit)][column] = "" if row.too_few_values else row.format_with_spread()
     columns = [each for each in ("value", *COLUMNS) if any(cells.get(each) for cells in lines.values())]
     body = [[name, *(cells.get(each, "") for each in columns), unit] for (name, unit), cells in lines.items()]
     return [["", *columns, "unit"], *body]

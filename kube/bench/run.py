@@ -1,19 +1,27 @@
 """`kube bench run`: measures a plan several times, on a cluster of its own or that of a kubeconfig."""
 
+import asyncio
 import json
 import os
+import secrets
 import shlex
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
+from typing import Any
 
+import msgspec
+
+from kube.api.types.core_v1 import Pod
+from kube.apimachinery import serializer
+from kube.apimachinery.errors import ApiError
 from kube.base.shell import split_command
-from kube.bench import rows
+from kube.bench import rows, search
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.connection import Endpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
@@ -25,9 +33,10 @@ from kube.bench.inputs.nodes import MOST_NODES, choose_node_groups, describe_nod
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.inputs.stand_ins import add_stand_ins
+from kube.bench.inputs.unmatched_rules import UnmatchedRules
 from kube.bench.processes import HAS_PROC, megabytes
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART
+from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Check, Result, Search, Trial
 from kube.bench.running.admission import AdmissionCheck
 from kube.bench.running.cleanup import Cleanup
 from kube.bench.running.discovery import Discovery
@@ -36,14 +45,22 @@ from kube.bench.running.guard import Guard, Harms
 from kube.bench.running.leftovers import describe_leftovers
 from kube.bench.running.monitor import build_step_timelines
 from kube.bench.running.neighbors import Neighbors
+from kube.bench.running.operator_process import OperatorProcess, open_operator
+from kube.bench.running.operator_steps import OperatorSteps
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
+from kube.bench.running.request_counts import USER, AuditLog
 from kube.bench.running.runner import Run
 from kube.bench.servers import Programs, kube_up, list_success_flags, permit_user, programs, wait_for_nodes
-from kube.client.kubeconfig.kubeconfig import load
+from kube.client.kubeconfig.kubeconfig import Kubeconfig, build_kubeconfig, load
+from kube.sdk.client import Client
+from kube.sdk.lenient_apply import LenientApplyClient
+from kube.sdk.manifest_reader import read_manifests
 
 OWN_FLAGS = frozenset({"--port", "--host", "--kubeconfig", "--token-auth-file", "--detach", "--merge"})
 STOP_SECONDS = 60
 DEFAULT_MEMBERS = 3
+RunOnce = Callable[[Plan, str], rows.Measurement | None]
+"""Takes a plan and a title for the progress. Returns the last step's measurement, or None if the run is invalid."""
 
 
 @dataclass(frozen=True)
@@ -65,6 +82,10 @@ def check_options(plan: Plan, options: RunOptions) -> None:
     """Raises ConfigFileError or BenchmarkError if the plan can't run on the chosen cluster. Starts nothing."""
     words = [word for flag in _list_flags(options) for word in flag.split("=", 1)]
     values = dict(pairwise(words))
+    if plan.command and any(word.startswith("--audit-") for word in words):
+        raise BenchmarkError(
+            "--up can't have audit options, because the audit log counts the operator's requests"
+        )
     given = values.get("--replicas", "")
     members = int(given) if given.isdecimal() else DEFAULT_MEMBERS
     for index, step in enumerate(plan.steps):
@@ -81,9 +102,19 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     """Raises BenchmarkError and ConfigFileError. An invalid run is no error, but part of the result."""
     result = report.result
     describe_plan(report, plan)
-    run_all = _run_on_own_clusters if options.kubeconfig is None else _run_on_borrowed_cluster
+    if plan.command and not HAS_PROC:
+        report.note("The operator's memory and processor time are measured only on Linux.")
     try:
-        run_all(report, plan, options)
+        if options.kubeconfig is None:
+            run_once: RunOnce = partial(_run_on_own_cluster, report, options)
+        else:
+            run_once = _borrow_cluster(report, plan, options)
+        if plan.searched_step:
+            _search_limit(report, plan, run_once)
+        else:
+            for number in report.runs(options.runs):
+                if run_once(plan, f"run {number + 1}") is None:
+                    break
     except BenchmarkError as error:
         if not result.invalid:
             raise
@@ -93,23 +124,22 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     if HAS_PROC:
         row = report.row("generator: peak memory", "MiB", chart=GENERATOR_CHART, is_detail=True)
         row.samples.append(megabytes(kind="VmHWM"))
-    if any(each.watch for each in plan.workloads.values()) and not any(
-        row.unit == "pods" for row in result.rows
-    ):
+    awaits_pods = not plan.is_sample and any(each.watch for each in plan.workloads.values())
+    if awaits_pods and not any(row.unit == "pods" for row in result.rows):
         result.facts["Pods"] = (
             "none. The workload created no pods, so the times are those of its objects alone"
         )
     if delays := plan.describe_probe_delays():
         result.facts["Probes"] = f"the times until pods and copies are ready include initial delays: {delays}"
     result.facts["Figures"] = (
-        "each is the median of the runs, even a max. Within a run, p50 is the median of its pods, copies or requests"
+        "each is the median of the runs, even a max, and ± is the distance of the farthest run. Within a run, p50 is the median of its pods, copies or requests"
     )
     result.summary = rows.summarize(result.rows)
 
 
 def describe_plan(report: Report, plan: Plan) -> None:
     result = report.result
-    result.benchmark = f"run/{plan.path.resolve().stem}"
+    result.benchmark = plan.title
     result.settings["workload"] = plan.digest
     result.thresholds = plan.thresholds
     result.steps = {step.name: step.describe_load() for step in plan.steps}
@@ -117,15 +147,82 @@ def describe_plan(report: Report, plan: Plan) -> None:
         result.facts["Description"] = plan.file.description
     result.facts["Workload"] = "; ".join(map(plan.describe_workload, plan.workloads))
     result.facts["Steps"] = "; ".join(f"{name} {pace}" for name, pace in result.steps.items())
+    if plan.command:
+        result.facts["Operator"] = (
+            f"{shlex.join(plan.command)}. A step's costs count until it has written nothing for {plan.quiet:g} s (--quiet)"
+        )
     for note in plan.notes:
         report.note(note)
 
 
-def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) -> None:
+def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> None:
+    """Each trial is a run. The result keeps the figures of the best one."""
+    result = report.result
+    prefix = f"{plan.searched_step}: "
+    threshold = plan.thresholds[0]
+    found = Search(threshold, [])
+    outcomes: list[tuple[Plan, Result]] = []
+    trials = search.choose_trials(threshold.limit / 1e3)
+    rate, seconds = next(trials)
+    while True:
+        trial_plan = plan.build_trial(rate, seconds)
+        if seconds < search.choose_duration(threshold.limit / 1e3):
+            trial_plan.quiet = 0  # its costs are not reported
+        title = f"{rate:g}/s for {seconds:g} s"
+        report.progress(title)
+        if (measurement := run_once(trial_plan, title)) is None:
+            result.invalid[-1] = f"at {rate:g}/s, {result.invalid[-1]}"
+            return
+        figures = {row.name: row.median for row in result.rows}
+        is_met = all(
+            figures[each.row] <= each.limit
+            for each in plan.thresholds
+            if each.row.startswith(prefix) and each.row in figures and rows.is_time_limit(each)
+        )
+        if threshold.row not in figures:
+            raise BenchmarkError(
+                f"--rate max needs the row {threshold.row}, which this workload does not have"
+            )
+        found.trials.append(
+            search.judge_trial(rate, seconds, figures[threshold.row], measurement, is_met=is_met)
+        )
+        outcomes.append((trial_plan, msgspec.structs.replace(result, facts=dict(result.facts))))
+        result.rows = []
+        result.distributions = {}
+        result.notes = [each for each in result.notes if not each.startswith(prefix)]
+        try:
+            rate, seconds = trials.send(found.trials[-1])
+        except StopIteration as end:
+            passed, failed = end.value
+            break
+    best, kept = outcomes[found.trials.index(passed or failed)]
+    for field in ("rows", "distributions", "timelines", "notes", "facts", "server"):
+        setattr(result, field, getattr(kept, field))
+    result.search = found
+    describe_plan(report, best)
+    _add_limit(report, passed, failed)
+
+
+def _add_limit(report: Report, passed: Trial | None, failed: Trial) -> None:
+    result = report.result
+    result.facts["Limit"] = search.describe_limit(passed, failed)
+    for row in result.rows:
+        row.is_detail = True  # two searches end at different rates
+    if passed is None:
+        result.add_guarantee("limit", Check("fails", f"not even {failed.rate:g}/s passes: {failed.failure}"))
+    else:
+        row = report.row("limit: rate", "1/s", better="more", is_incomplete=failed.is_lower_bound)
+        row.samples.append(passed.rate)
+
+
+def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
+    """Asks the user, and confines the plan."""
     assert options.kubeconfig is not None
+    path = options.kubeconfig
     endpoint = endpoint_of(options.kubeconfig, options.context, ask=not options.yes, preview=plan.preview)
     # The user may switch contexts during the run.
-    context = options.context or load(options.kubeconfig).current_context
+    config = load(path)
+    context = options.context or config.current_context
     join = subprocess.list2cmdline if os.name == "nt" else shlex.join
     kubectl = join(["kubectl", f"--kubeconfig={options.kubeconfig}", f"--context={context}"])
     with endpoint.keep_alive():
@@ -141,56 +238,109 @@ def _run_on_borrowed_cluster(report: Report, plan: Plan, options: RunOptions) ->
         leftovers = list(describe_leftovers(endpoint, plan.namespace, used, kubectl))
     for note in (*changes, *plan.describe_unknown_effects(), *neighbors.list_notes(), *leftovers):
         report.note(note)
+    if plan.command:
+        report.result.facts["Left out"] = (
+            "the operator's requests, and the server's processor time and memory, which need the command's own "
+            "cluster. Of the operator's writes, only changes of the copies are visible"
+        )
 
     def refuse(harms: Harms) -> None:
         if refusal := describe_refusal(harms, options.allow):
             raise BenchmarkError("\n".join([refusal, *leftovers]))
 
-    for number in report.runs(options.runs):
+    def run_once(plan: Plan, title: str) -> rows.Measurement | None:
         target = build_target(endpoint, plan.namespace)
         discovery = Discovery(plan, target)
         refuse(Guard(plan, target, discovery).find_harms())
         check = partial(refuse, AdmissionCheck(plan, target, discovery, neighbors).find_harms())
-        with (
-            Cleanup(target, report.progress) as cleanup,
-            _explaining(report, plan, options.kubeconfig, context),
-        ):
+        with ExitStack() as stack:
+            operator = None
+            if plan.command:
+                chosen = _select_context(config, context, target.namespace)
+                operator = stack.enter_context(open_operator(plan.command, chosen, report))
+            cleanup = stack.enter_context(Cleanup(target, report.progress))
+            if operator:
+                stack.callback(operator.revive)
+            stack.enter_context(_explaining(report, plan, path, context))
             prepared = Preparation(plan, target, discovery, cleanup, check=check)
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
-            run_steps(report, prepared, f"run {number + 1}")
-        if report.result.invalid:
-            return
+            return run_steps(report, prepared, title, operator)
+        return None
+
+    return run_once
 
 
-def _run_on_own_clusters(report: Report, plan: Plan, options: RunOptions) -> None:
+def _select_context(config: Kubeconfig, name: str, namespace: str) -> Kubeconfig:
+    """The operator gets no credentials for other clusters."""
+    context = config.contexts[name]
+    return Kubeconfig(
+        {context["cluster"]: config.clusters[context["cluster"]]},
+        {user: entry for user, entry in config.users.items() if user == context.get("user")},
+        {name: {**context, "namespace": namespace}},
+        name,
+    )
+
+
+def _run_on_own_cluster(
+    report: Report, options: RunOptions, plan: Plan, title: str
+) -> rows.Measurement | None:
     flags, simulation = _choose_cluster(report, plan, options)
-    for number in report.runs(options.runs):
-        with _start_cluster(flags, simulation, options) as cluster, ExitStack() as stack:
-            endpoint = cluster.user
-            record_server(report, endpoint, shlex.join(["kube", "up", *flags]))
-            if not number and _describe_nodes(report, endpoint):
-                groups = [each["name"] for each in endpoint.call("GET", "/apis")["groups"]]
-                runs_programs = any(flag.startswith("--program") for flag in flags)
-                for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
-                    report.note(note)
-            target = replace(build_target(endpoint, plan.namespace, cluster.pids), admin=cluster.admin)
-            if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
-                target.create_namespace()
-            cleanup = Cleanup(target, report.progress)
-            if options.up:  # options such as --data-dir make the objects outlast the process
-                stack.enter_context(cleanup)
-            with _explaining(report, plan, cluster.folder / "config", None):
-                run_steps(
-                    report, Preparation(plan, target, Discovery(plan, target), cleanup), f"run {number + 1}"
-                )
-        if report.result.invalid:
-            return
+    with programs() as cluster, ExitStack() as stack:
+        token = secrets.token_hex(16)
+        log = None
+        if plan.command:
+            cluster.tokens.write_text(f"{cluster.tokens.read_text()}{token},{USER},3,system:masters\n")
+            log = AuditLog(cluster.folder)
+        stack.enter_context(
+            _start_cluster(cluster, [*flags, *(log.flags if log else ())], simulation, options)
+        )
+        endpoint = cluster.user
+        record_server(report, endpoint, shlex.join(["kube", "up", *flags]))
+        if plan.plain_setup:
+            asyncio.run(_apply_setup(cluster.folder / "written", plan.plain_setup))
+        is_first = "Nodes" not in report.result.facts
+        is_simulated = (is_first or plan.searched_step) and _describe_nodes(report, endpoint)
+        if is_first and is_simulated and not plan.is_sample:
+            groups = [each["name"] for each in endpoint.call("GET", "/apis")["groups"]]
+            runs_programs = any(flag.startswith("--program") for flag in flags)
+            for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
+                report.note(note)
+        target = replace(build_target(endpoint, plan.namespace, cluster.pids), admin=cluster.admin)
+        if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
+            target.create_namespace()
+        operator = None
+        if plan.command:
+            ca = load(cluster.folder / "written").connection().ca
+            config = build_kubeconfig(
+                "bench", cluster.admin.url, ca=ca, token=token, user=USER, namespace=target.namespace
+            )
+            operator = stack.enter_context(open_operator(plan.command, config, report))
+        cleanup = Cleanup(target, report.progress)
+        if options.up:  # options such as --data-dir make the objects outlast the process
+            stack.enter_context(cleanup)
+            if operator:
+                stack.callback(operator.revive)
+        stack.enter_context(_explaining(report, plan, cluster.folder / "config", None))
+        prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
+        return run_steps(report, prepared, title, operator, log)
+    return None
+
+
+async def _apply_setup(kubeconfig: Path, paths: Sequence[Path]) -> None:
+    try:
+        async with Client.from_kubeconfig(kubeconfig) as client:
+            for path in paths:
+                items: list[Any] = read_manifests(path)
+                await LenientApplyClient(client).apply(items)
+    except (ApiError, LookupError, OSError, ValueError) as error:
+        raise BenchmarkError(f"--setup: {error}") from None
 
 
 class _InvalidStepError(BenchmarkError):
-    def __init__(self, step: str, cause: BenchmarkError) -> None:
-        super().__init__(step, cause)
+    def __init__(self, step: str, cause: BenchmarkError, output: str) -> None:
+        super().__init__(step, cause, output)
+        self.output = output
         self.step = step
         self.cause = cause
 
@@ -206,7 +356,7 @@ def _explaining(report: Report, plan: Plan, kubeconfig: Path, context: str | Non
     except NotReadyError as error:
         raise BenchmarkError(explain(error, plan, kubeconfig, context)) from None
     except _InvalidStepError as error:
-        _invalidate(report, f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}")
+        _invalidate(report, f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}{error.output}")
 
 
 def _invalidate(report: Report, why: str) -> None:
@@ -276,69 +426,108 @@ def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[li
         groups = choose_node_groups(plan)
         if notes := list(describe_node_groups(groups)):
             simulation["nodes"] = groups
-            report.result.notes += notes
+            for note in notes:
+                report.note(note)
         else:
             flags.append(f"--nodes={groups[0]['count']}")
     return flags, simulation
 
 
 @contextmanager
-def _start_cluster(flags: list[str], simulation: Tree, options: RunOptions) -> Iterator[Programs]:
-    with programs() as cluster:
-        if simulation:
-            (cluster.folder / "simulation.json").write_text(json.dumps(simulation))
-            flags = [*flags, f"--simulation={cluster.folder / 'simulation.json'}"]
-        try:
-            kube_up(cluster, *flags, *list_success_flags(), profile=options.profile)
-            wait_for_nodes(cluster)
-            permit_user(cluster)
-            yield cluster
-        finally:
-            if options.up and not options.profile:  # real nodes have containers to remove
-                for server in cluster.started:
-                    server.terminate()
-                    with suppress(subprocess.TimeoutExpired):
-                        server.wait(STOP_SECONDS)
+def _start_cluster(
+    cluster: Programs, flags: list[str], simulation: Tree, options: RunOptions
+) -> Iterator[None]:
+    if simulation:
+        (cluster.folder / "simulation.json").write_text(json.dumps(simulation))
+        flags = [*flags, f"--simulation={cluster.folder / 'simulation.json'}"]
+    try:
+        kube_up(cluster, *flags, *list_success_flags(), profile=options.profile)
+        wait_for_nodes(cluster)
+        permit_user(cluster)
+        yield
+    finally:
+        if options.up and not options.profile:  # real nodes have containers to remove
+            for server in cluster.started:
+                server.terminate()
+                with suppress(subprocess.TimeoutExpired):
+                    server.wait(STOP_SECONDS)
 
 
 def run_steps(
     report: Report,
     prepared: Preparation,
     title: str,
-    *,
-    titles: Mapping[str, str] | None = None,
-    check: Callable[[], None] = lambda: None,
-) -> None:
-    """Adds the rows of one run. ``check`` is called every few seconds. Raises BenchmarkError."""
+    operator: OperatorProcess | None = None,
+    log: AuditLog | None = None,
+) -> rows.Measurement | None:
+    """Adds the rows of one run, and returns as ``RunOnce`` does. Raises BenchmarkError."""
 
     def show_progress(text: str) -> None:
-        check()
+        if operator:
+            operator.check()
         report.progress(f"{title}, {text}")
 
-    timelines = []
+    def describe_output() -> str:
+        return operator.describe_output() if operator else ""
+
+    plan = prepared.plan
     for note in prepared.notes:
         report.note(note)
+    timelines = []
+    costs = []
+    unmatched = UnmatchedRules(plan.file)
     pids = prepared.target.pids
     with Generator(pids) as generator:
         running = Run(generator, prepared, show_progress)
         try:
-            for step in prepared.plan.steps:
+            measure = OperatorSteps(running, operator, log).measure if operator else running.measure
+        except BenchmarkError as error:
+            raise BenchmarkError(f"{error}{describe_output()}") from None
+        try:
+            for step in plan.steps:
                 show_progress(step.name)
-                measurement = running.measure(step)
-                rows.add_rows(report, step, measurement, titles)
+                measurement = measure(step)
+                _drop_overruled_checks(plan, step.name, measurement)
+                rows.add_rows(report, step, measurement)
                 timelines += build_step_timelines(step.name, measurement)
+                if measurement.costs:
+                    costs.append(measurement.costs)
+                    if len(plan.steps) > 1:
+                        rows.add_costs(report, step.name, measurement.costs, step.total)
+                _match_rules(unmatched, prepared.target.admin)
         except BenchmarkError as error:
             rows.add_guarantees(report, step, running.observer.measurement)
-            raise _InvalidStepError(step.name, error) from None
+            raise _InvalidStepError(step.name, error, describe_output()) from None
         finally:
             report.result.timelines = [running.timeline.build(running.count_states()), *timelines]
-    _judge_pods(report, prepared.plan, running.observer.pods.finish(time.perf_counter()), title)
+    _judge_pods(report, plan, running.observer.pods.finish(time.perf_counter()), title)
     if report.result.invalid:
-        return
+        return None
+    for place, check in unmatched.build_checks().items():
+        report.result.add_guarantee(place, check)
+    if costs:
+        rows.add_costs(report, "", rows.sum_costs(costs), sum(map(plan.count_copies, plan.workloads)))
     if pids:
         report.row("server: peak memory", "MiB", chart=SERVER_CHART).samples.append(
             megabytes(pids[0], "VmHWM")
         )
+    return measurement
+
+
+def _drop_overruled_checks(plan: Plan, step: str, measurement: rows.Measurement) -> None:
+    """A user whose operator writes on purpose sets a threshold for that."""
+    if {f"{step}: operator writes", f"{step}: {rows.COPY_CHANGES}"} & {each.row for each in plan.thresholds}:
+        for name in ("idle", "restart"):
+            measurement.guarantees.pop(name, None)
+
+
+def _match_rules(unmatched: UnmatchedRules, admin: Endpoint | None) -> None:
+    """The rules apply only to the command's own cluster, which alone has an ``admin``."""
+    if admin is None:
+        unmatched.rules.clear()
+    elif unmatched.rules:
+        listed = admin.call("GET", "/api/v1/pods")["items"]
+        unmatched.observe(serializer.decode(Pod, serializer.encode(each)) for each in listed)
 
 
 def _judge_pods(report: Report, plan: Plan, health: rows.PodHealth, title: str) -> None:

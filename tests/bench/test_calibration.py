@@ -12,12 +12,15 @@ from types import SimpleNamespace
 import pytest
 
 from kube.base.chance import SeededRandom
-from kube.bench import operators, rows
+from kube.bench import rows
 from kube.bench.definition import ACTIONS
+from kube.bench.inputs.plan import Plan
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import Result, Threshold
-from kube.bench.running import request_counts, runner
-from tests.bench.manifests import deployment, obj, plan_of, pod
+from kube.bench.run import run_steps
+from kube.bench.running import operator_steps, runner
+from kube.bench.running.request_counts import AuditLog
+from tests.bench.manifests import deployment, obj, plan_of, pod, save_steps
 from tests.bench.running.test_preparation import prepare
 from tests.bench.running.test_steps import PAGE, READY, SECRET
 from tests.bench.test_run import process, run  # noqa: F401  # a fixture
@@ -54,7 +57,7 @@ def scripted_costs(fake, monkeypatch):
     fake.delay(".", RESPONSE)
     fake.delay("watch=1", EVENT)
     monkeypatch.setattr("kube.bench.http.target.generate_run_id", lambda: "default")
-    for module in ("run", "servers", "operators"):
+    for module in ("run", "servers", "running.operator_steps"):
         monkeypatch.setattr(f"kube.bench.{module}.HAS_PROC", True)
     monkeypatch.setattr(
         "kube.bench.run.megabytes", lambda pid="self", kind="": {"VmHWM": 30 if pid == "self" else 90}[kind]
@@ -213,66 +216,136 @@ def test_the_rows_of_a_failover(fake, has_quorum, resumed):
     ]
 
 
-def measure_operator(fake, monkeypatch, timeout):
-    """Copy n, counted from 1, is ready after n seconds. A second patch, which fails, follows at 10 + 2n."""
+def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=()):
+    """Copy n, counted from 1, is ready after n seconds. A second patch, which fails, follows at 10 + 2n.
 
-    def log(verb, resource="pages", code=200, stage="ResponseComplete"):
-        event = {"auditID": verb, "stage": stage, "verb": verb, "objectRef": {"resource": resource}}
+    A restarted operator lists after 2 s, and then serves a copy in 1 s. ``on_restart`` are the copies that it patches.
+    """
+    starts = []
+
+    def log(verb, resource="pages", name="", code=200, stage="ResponseComplete"):
+        target = {"resource": resource, "namespace": "default", "name": name}
+        event = {"auditID": verb, "stage": stage, "verb": verb, "objectRef": target}
         with Path("audit.log").open("a") as file:
             print(json.dumps(event | {"responseStatus": {"code": code}}), file=file)
 
     def react(change, tree):
+        name = tree["metadata"]["name"]
         if change == "ADDED":
             number = len(fake.lines(LOAD))
-            fake.put(obj("Page", tree["metadata"]["name"]) | READY, after=number)
-            fake.call_later(number, log, "patch")
-            fake.call_later(10 + 2 * number, log, "patch", "pages", 409)
+            after = number if len(starts) == 1 else 1 + max(starts[-1] + 2 - fake.now, 0)
+            fake.put(obj("Page", name) | READY, after=after)
+            fake.call_later(after, log, "patch", "pages", name)
+            if len(starts) == 1:
+                fake.call_later(10 + 2 * number, log, "patch", "pages", name, 409)
 
-    def read_processor_time(pid):
-        return fake.now / 4 if pid == "server" else 0.001 * len(Path("audit.log").read_text().splitlines())
+    def start():
+        starts.append(fake.now)
+        if len(starts) == 1:
+            log("watch", stage="ResponseStarted")
+        else:
+            fake.call_later(2, log, "list")
+            for number in on_restart:
+                fake.call_later(2, log, "patch", "pages", f"web-{number}")
 
-    for module in (operators, request_counts):
-        monkeypatch.setattr(module, "time", runner.time)
-    monkeypatch.setattr(operators, "measure_processor_time", read_processor_time)
-    monkeypatch.setattr(operators, "measure_peak_memory", {"operator": 50}.get)
-    monkeypatch.setattr(operators, "descendants", lambda _: [])
-    prepared = prepare(fake, plan_of(PAGE, count=10, until="Ready"), has_namespace=True)
+    def count_lines():
+        return len(Path("audit.log").read_text().splitlines())
+
+    def terminate(_):
+        operator.earlier_lines = count_lines()
+
+    operator = SimpleNamespace(
+        start=start,
+        terminate=terminate,
+        check=lambda: None,
+        earlier_lines=0,
+        measure_processor_time=lambda: 0.001 * (count_lines() - operator.earlier_lines),
+        measure_run_queue_time=float,
+        measure_peak_memory=lambda: 50 / len(starts),
+    )
+    monkeypatch.setattr(operator_steps, "time", runner.time)
+    path = save_steps(PAGE, *steps, count=10)
+    prepared = prepare(
+        fake, Plan(path, command=["operator"], until="Ready", timeout=timeout), has_namespace=True
+    )
     fake.on_change = react
-    log("watch", stage="ResponseStarted")
     fake.call_later(5, log, "watch")
     for after in range(32, 99, 2):
         fake.call_later(after, log, "update", "leases")
     report = Report(Result(benchmark="operator", rows=[]))
-    operator = SimpleNamespace(check=lambda: None, program=SimpleNamespace(pid="operator"))
-    options = SimpleNamespace(count=10, quiet=3, timeout=timeout)
-    counter = request_counts.RequestCounter(Path(), "user")
-    operators._measure(report, prepared, operator, counter, options, server="server", title="")
+    run_steps(report, prepared, "", operator, AuditLog(Path()))
     return report.result
 
 
 def test_the_rows_of_an_operator_include_its_late_writes(fake, monkeypatch):
-    expected = times("time until ready,", 5 + EVENT, *[10 + EVENT] * 3) | {
-        "time until ready, p90": 1e3 * (9 + EVENT),
-        "objects ready": 10 / (10 + EVENT),
-        "cluster: load": 25,
-        "operator: peak memory": 50,
-        "operator: processor time for each object": 2.2,
-        "requests: all": 2.1,
-        "requests: failed": 1,
-        "requests: patch pages": 2,
-        "requests: update leases": 0.1,
-    }
-    result = measure_operator(fake, monkeypatch, timeout=60)
-    assert read_rows(result) == pytest.approx(expected)
-    assert operators.UNITS.items() <= {row.name: row.unit for row in result.rows}.items()
+    result = measure_operator(fake, monkeypatch)
+    assert read_rows(result) == pytest.approx(
+        {
+            "operator: peak memory": 50,
+            "operator: processor time for each object": 2.2,
+            "requests: all": 2.1,
+            "requests: failed": 1,
+            "requests: patch pages": 2,
+            "requests: update leases": 0.1,
+        }
+    )
+    medians = {row.name: row.median for row in result.rows}
+    assert medians["create: copy ready p90"] == pytest.approx(1e3 * (9 + EVENT))
+    assert rows.TOTAL_COSTS.items() <= {row.name: row.unit for row in result.rows}.items()
     assert not any(row.is_incomplete for row in result.rows)
+
+
+def test_the_rows_of_an_idle_period_have_heartbeats_but_no_writes(fake, monkeypatch):
+    result = measure_operator(fake, monkeypatch, {"name": "it", "idle": "a", "duration": "8s"})
+    assert {name: value for name, value in read_rows(result).items() if ": " not in name} == pytest.approx(
+        {
+            "copy changes": 0,
+            "operator requests": 0.4,
+            "operator writes": 0,
+            "operator failed requests": 0,
+            "operator update leases": 0.4,
+            "operator CPU per object": 0.4,
+            "operator peak memory": 50,
+        }
+    )
+    assert read_rows(result)["requests: all"] == pytest.approx(2.5)
+    assert [each.outcome for each in result.check_thresholds()] == ["holds"]
+
+
+@pytest.mark.parametrize(("rewritten", "outcome"), [(4, "holds"), (5, "fails")])
+def test_the_rows_of_a_restart_leave_out_its_probes(fake, monkeypatch, rewritten, outcome):
+    result = measure_operator(fake, monkeypatch, {"name": "it", "restart": "a"}, on_restart=range(rewritten))
+    measured = {name: value for name, value in read_rows(result).items() if ": " not in name}
+    leases = measured.pop("operator update leases")
+    assert measured.pop("time until served") == pytest.approx(4000, abs=100)
+    assert measured == pytest.approx(
+        {
+            "copy changes": 0,
+            "operator requests": rewritten / 10 + 0.1 + leases,
+            "operator writes": rewritten / 10,
+            "operator failed requests": 0,
+            "operator list pages": 0.1,
+            "operator patch pages": rewritten / 10,
+            "operator CPU per object": rewritten / 10 + 0.3 + leases,
+            "operator peak memory": 25,
+        }
+    )
+    assert read_rows(result)["operator: peak memory"] == 50
+    assert [each.outcome for each in result.check_thresholds()] == [outcome]
 
 
 def test_the_costs_of_an_operator_that_outlasts_the_timeout_are_incomplete(fake, monkeypatch):
     result = measure_operator(fake, monkeypatch, timeout=5)
-    result.thresholds = [Threshold("requests: all", 99, False), Threshold("objects ready", 0.5, True)]
+    result.thresholds = [Threshold("requests: all", 99, False), Threshold("create: throughput", 0.5, True)]
     assert [each.outcome for each in result.check_thresholds()] == ["not checked", "holds"]
     assert {line[0].partition(":")[0] for line in result.table() if "incomplete" in line[-1]} == {
         "requests",
         "operator",
     }
+
+
+@pytest.mark.parametrize(("duration", "outcome"), [("30s", "holds"), ("4s", "fails")])
+def test_writes_of_an_idle_operator_fail_only_if_they_go_on(fake, monkeypatch, duration, outcome):
+    """The operator's late writes last for 20 s, and outlast the timeout."""
+    result = measure_operator(fake, monkeypatch, {"idle": "a", "duration": duration}, timeout=5)
+    assert [each.outcome for each in result.check_thresholds()] == [outcome]

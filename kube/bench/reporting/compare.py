@@ -14,7 +14,14 @@ from kube.apimachinery.json.text import JsonLimitError, require_limited_depth
 from kube.base import text
 from kube.bench.errors import BenchmarkError
 from kube.bench.reporting import busy
-from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
+from kube.bench.reporting.results import (
+    EARLIER_ROW_NAMES,
+    GENERATOR_CHART,
+    PERCENTILES,
+    SERVER_CHART,
+    Result,
+    Row,
+)
 from kube.bench.reporting.significance import estimate_paired, estimate_unpaired
 
 LEVEL = 0.05
@@ -46,7 +53,7 @@ PAIRED_CHANGE = (
 DRIFT = "drift could explain the change"
 SCATTER = "its runs vary too much"
 REDEFINED = "its definition has changed"
-AMOUNTS = frozenset({"B", "KiB", "MiB", "MB", "per object"})
+AMOUNTS = frozenset({"B", "KiB", "MiB", "MB", "per object", "per copy"})
 COUNTER = "per object"
 """The unit of rows that a result leaves out if they are 0."""
 
@@ -75,7 +82,23 @@ def _correct_labels(result: Result) -> Result:
         each.unit = units.get(each.unit, each.unit)
         if each.title == f"{each.step}: latency":
             each.title = f"{each.step}: time until a copy is finished"
+    if result.benchmark == "operator" and "file" not in result.settings:
+        _rename_operator_rows(result)
     return result
+
+
+def _rename_operator_rows(result: Result) -> None:
+    """Up to 0.11.0, `kube bench operator` had names, definitions and defaults of its own."""
+    for row in result.rows:
+        row.name = EARLIER_ROW_NAMES.get(row.name, row.name)
+        if row.name.startswith(("create: ", "server: ")) and row.name != "create: throughput":
+            row.definition -= 1
+    for each in result.thresholds:
+        each.row = EARLIER_ROW_NAMES.get(each.row, each.row)
+    result.rows = [row for row in result.rows if row.name != "cluster: load"]
+    result.settings.pop("workload", None)
+    if result.settings.get("nodes") == 3:
+        result.settings["nodes"] = None
 
 
 class RowChange(NamedTuple):
@@ -194,7 +217,14 @@ def compare(before: Result, after: Result) -> Result:
             continue
         change = _format_change(first, second, is_paired=have_alternated(before, after))
         summary.append(
-            [second.name, figure(first.median), figure(second.median), second.unit, change, outcome]
+            [
+                second.name,
+                first.format_with_spread(),
+                second.format_with_spread(),
+                second.unit,
+                change,
+                outcome,
+            ]
         )
         rows.append(
             replace(
@@ -243,6 +273,7 @@ def compare(before: Result, after: Result) -> Result:
         notes=notes,
         invalid=invalid,
         sweep=None,
+        search=None,
         checks=after.checks
         + [replace(each, text=f"before: {each.text}") for each in before.guarantees.values()],
         facts=(files if are_two_files(before, after) else {}) | _merge_facts(before.facts, after.facts),
@@ -285,8 +316,8 @@ def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
 
 
 def _alternating_command(before: Result, result: Result) -> str:
-    if result.benchmark == "operator":
-        return "kube bench operator --baseline OLD ... -- NEW"
+    if result.benchmark == "operator" or result.settings.get("command"):
+        return f"kube bench {result.benchmark.partition('/')[0]} --baseline OLD ... -- NEW"
     if before.settings.get("workload") != result.settings.get("workload"):
         return "kube bench run BEFORE.yaml AFTER.yaml"
     if result.settings.get("kubeconfig"):
@@ -321,7 +352,7 @@ def _differences(before: Result, after: Result) -> dict[str, tuple[object, objec
     return {
         key: (old[key], value)
         for key, value in new.items()
-        if key not in {"busy", "load", "runs", "rounds", "file", "yes", "allow"}
+        if key not in {"busy", "load", "runs", "rounds", "file", "yes", "allow", "expect"}
         and old.get(key, value) != value
     }
 

@@ -34,13 +34,15 @@ def judge_run(result: Result) -> tuple[str, str]:
 
 
 def list_facts(result: Result) -> list[tuple[str, str]]:
-    return [*result.facts.items(), *((f"Server {key}", value) for key, value in result.server.items())]
+    facts = [(key, value) for key, value in result.facts.items() if key != "Limit"]
+    return [*facts, *((f"Server {key}", value) for key, value in result.server.items())]
 
 
 def list_reasons(result: Result) -> list[str]:
     """Returns the sentences behind the verdict, the bad news first."""
     checks = sorted(result.checks, key=lambda each: each.outcome == "holds")
     return [
+        *(f"Limit: {value}" for key, value in result.facts.items() if key == "Limit"),
         *(f"Invalid: {why}" for why in result.invalid),
         *(f"{each.outcome.capitalize()}: {each.text}" for each in checks),
     ]
@@ -50,7 +52,13 @@ def list_sections(result: Result) -> dict[str, str]:
     """Returns the prefix and the caption of each table. A single step's table has all rows."""
     if len(result.steps) == 1 or POD_HEALTH in result.steps:
         return result.steps
-    return result.steps | {POD_HEALTH: "until each was deleted or the run ended"}
+    totals = {
+        "limit": "the steps above show the trial at this rate",
+        POD_HEALTH: "until each was deleted or the run ended",
+        "requests": "those of the operator in all steps",
+        "operator": "in all steps",
+    }
+    return result.steps | {name: text for name, text in totals.items() if name not in result.steps}
 
 
 def build_step_table(result: Result, step: str) -> list[list[str]]:
@@ -77,6 +85,8 @@ def render_markdown(result: Result) -> str:
         f"**{judge_run(result)[1]}**\n",
         "".join(f"- {escape_markdown(line)}\n" for line in lines),
     ]
+    if result.search:
+        blocks += ["## Latency by rate\n", as_markdown(result.search.table())]
     for step, load in list_sections(result).items():
         if table := build_step_table(result, step):
             blocks += [f"## {escape_markdown(f'{step}: {load}')}\n", as_markdown(table)]

@@ -58,9 +58,12 @@ def page(title: str, results: Sequence[Result]) -> str:
 
 
 def plot(result: Result) -> str:
-    """Returns a sweep, or else the first bar chart, as an SVG document. It is empty if there is neither."""
+    """Returns a search, a sweep, or else the first bar chart, as an SVG document. It is empty if there is neither."""
     width = charts.WIDTH
-    if result.sweep:
+    if result.search:
+        width = sweep_plot.SEARCH_WIDTH
+        drawn, height = sweep_plot.draw_search(result.search)
+    elif result.sweep:
         width = sweep_plot.WIDTH
         drawn, height = sweep_plot.draw_sweep(result, result.sweep)
     else:
@@ -115,6 +118,11 @@ def _run_section(result: Result) -> Iterator[str]:
         drawn, height = sweep_plot.draw_sweep(result, result.sweep)
         yield f"<figure><h2>By {escape(result.sweep.option)}</h2><p>line: median, dots: turns</p>"
         yield f'<svg viewBox="0 0 {sweep_plot.WIDTH} {height}" role="img">{drawn}</svg></figure>'
+    if result.search:
+        drawn, height = sweep_plot.draw_search(result.search)
+        yield '<section class="columns charts"><figure><h2>Latency by rate</h2><p>each dot is a trial</p>'
+        yield f'<svg viewBox="0 0 {sweep_plot.SEARCH_WIDTH} {height}" role="img">{drawn}</svg></figure>'
+        yield f"<figure><h2>Trials</h2>{_table(result.search.table())}</figure></section>"
     timelines = _draw_timelines(result, "")
     width = "" if len(timelines) == 1 else "wide"
     yield f'<section class="columns charts"><figure class="facts {width}">{facts}</figure>{"".join(timelines)}</section>'
@@ -130,9 +138,16 @@ def _run_section(result: Result) -> Iterator[str]:
     yield f"<details><summary>Method</summary><p>{_prose(result.description)}</p></details>{_settings(result)}"
 
 
+def _name_run(result: Result) -> str:
+    return "the trial at the limit" if result.search else "the last run"
+
+
 def _draw_timelines(result: Result, step: str) -> list[str]:
     own = [each for each in result.timelines if each.step == step]
-    return [_timeline(each, [other for other in own if other.unit == each.unit]) for each in own]
+    return [
+        _timeline(each, [other for other in own if other.unit == each.unit], _name_run(result))
+        for each in own
+    ]
 
 
 def _step_chart(result: Result, step: str) -> str:
@@ -142,7 +157,7 @@ def _step_chart(result: Result, step: str) -> str:
     if title is None:
         return ""
     if min(map(len, result.distributions[title].values())) > RANKS.index(80):
-        return _distribution(title, result.distributions[title])
+        return _distribution(title, result.distributions[title], _name_run(result))
     rows = [row for row in result.rows if row.name.startswith(title) and not row.too_few_values]
     if len(rows) < 2:
         return ""
@@ -178,7 +193,7 @@ def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
     return {key: rows for key, rows in groups.items() if len(rows) > 1}
 
 
-def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
+def _timeline(timeline: Timeline, alike: list[Timeline], run: str = "") -> str:
     """The timelines that are ``alike`` share their scales."""
     values = [series for each in alike for series in each.series.values()]
     if timeline.is_stacked:
@@ -203,10 +218,11 @@ def _timeline(timeline: Timeline, alike: list[Timeline]) -> str:
         # The chart leaves out a label that would overlap another.
         caption = "; ".join(f"{each.what} at {each.begin:.1f} s" for each in timeline.failures)
         drawn = f'<div class="failures">{drawn}</div><figcaption>{escape(caption)}</figcaption>'
-    return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {figure(scale.seconds)} s</p>{drawn}</figure>"
+    period = f"{figure(scale.seconds)} s" + (f", in {run}" if run else "")
+    return f"<figure><h2>{escape(timeline.title)}</h2><p>{escape(timeline.unit)} over {period}</p>{drawn}</figure>"
 
 
-def _distribution(title: str, curves: dict[str, list[float]]) -> str:
+def _distribution(title: str, curves: dict[str, list[float]], run: str = "the last run") -> str:
     """Draws latency by percentile. Each further nine gets the same width, so that the tail is visible."""
     top = 1.05 * max(max(values, default=0) for values in curves.values()) or 1.0
     last = RANKS[min(max(2, *map(len, curves.values())), len(RANKS)) - 1]
@@ -234,7 +250,7 @@ def _distribution(title: str, curves: dict[str, list[float]]) -> str:
         if side:
             legend += f'<li class="{colour}">{escape(side)}</li>'
     return (
-        f"<figure><h2>{escape(title)}</h2><p>milliseconds, in the last run</p><ul>{legend}</ul>"
+        f"<figure><h2>{escape(title)}</h2><p>milliseconds, in {run}</p><ul>{legend}</ul>"
         f'<svg viewBox="0 0 {charts.WIDTH} {charts.HEIGHT}" role="img">{"".join(shapes)}</svg></figure>'
     )
 

@@ -20,6 +20,10 @@ PERCENTILES = "Percentiles"
 """The chart of rows that the report draws as distributions instead of bars."""
 POD_HEALTH = "pods"
 """The prefix of the rows about the pods of a whole run."""
+EARLIER_ROW_NAMES = {"objects ready": "create: throughput"} | {
+    f"time until ready, {each}": f"create: copy ready {each}" for each in ("p50", "p90", "p95", "p99", "max")
+}
+"""The names that `kube bench operator` has in stored results, and accepts in thresholds."""
 RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)
 """The percentiles that describe a distribution."""
 
@@ -51,6 +55,14 @@ class Row(Struct):
     def median(self) -> float:
         return statistics.median(self.samples)
 
+    def format_with_spread(self) -> str:
+        """Returns the median, and how far the farthest run is from it, as in ``479±7%``."""
+        median = self.median
+        distance = max(abs(each - median) for each in self.samples)
+        if not distance:
+            return figure(median)
+        return f"{figure(median)}±{f'{distance / abs(median):.0%}' if median else figure(distance)}"
+
 
 class Failure(Struct):
     """The seconds of a step during which a member of the store was stopped."""
@@ -69,6 +81,34 @@ class Sweep(Struct):
     @property
     def labels(self) -> list[str]:
         return [f"{self.option}={value}" for value in self.values]
+
+
+class Trial(Struct):
+    """One rate that `--rate max` has tried."""
+
+    rate: float
+    seconds: float
+    latency: float
+    """The milliseconds of the threshold's row."""
+    throughput: float
+    failure: str = ""
+    bottleneck: str = ""
+    evidence: str = ""
+    is_lower_bound: bool = False
+    """Whether something other than the operator's own capacity has caused the failure."""
+
+
+class Search(Struct):
+    threshold: "Threshold"
+    trials: list[Trial]
+
+    def table(self) -> list[list[str]]:
+        headings = ["rate (1/s)", "for (s)", "served (1/s)", f"{self.threshold.row} (ms)", "outcome"]
+        lines = [
+            [*map(figure, (each.rate, each.seconds, each.throughput, each.latency)), each.failure or "passes"]
+            for each in sorted(self.trials, key=lambda each: each.rate)
+        ]
+        return [headings, *lines]
 
 
 class Timeline(Struct):
@@ -121,8 +161,9 @@ class Result(Struct, kw_only=True):
     checks: list[Check] = []
     """The outcome of each guarantee and threshold."""
     guarantees: dict[str, Check] = {}
-    """What steps with faults have checked, each with its worst outcome in any run."""
+    """What steps have checked without a threshold, each with its worst outcome in any run."""
     sweep: Sweep | None = None
+    search: Search | None = None
     invalid: list[str] = []
     """The reasons why the run is invalid."""
     facts: dict[str, str] = {}

@@ -1,10 +1,14 @@
-"""Draws a sweep as one plot: a line of small charts for each step, with the option's values on their x axes."""
+"""Draws a sweep as one plot: a line of small charts for each step, with the option's values on their x axes.
+
+The trials of a search are one chart.
+"""
 
 from collections.abc import Iterator
 from html import escape
+from math import ceil, floor, log10
 
 from kube.bench.reporting.overview import MAIN_TIMES
-from kube.bench.reporting.results import Result, Row, Sweep, figure
+from kube.bench.reporting.results import Result, Row, Search, Sweep, figure
 from kube.scenarios.reporting.charts import compute_numeric_axis_ticks
 
 _VERBS = ("create", "patch", "delete", "get")
@@ -23,6 +27,7 @@ _RIGHT = 288
 _TOP = 30
 _BOTTOM = 140
 WIDTH = _CELL_WIDTH * len(_COLUMNS)
+SEARCH_WIDTH = 560
 
 
 def draw_sweep(result: Result, sweep: Sweep) -> tuple[str, int]:
@@ -65,3 +70,43 @@ def _draw_cell(title: str, rows: dict[int, Row], sweep: Sweep) -> Iterator[str]:
     for index, row in rows.items():
         yield from (f'<circle class="sample" cx="{x(index)}" cy="{y(each)}" r="2"/>' for each in row.samples)
         yield f'<text class="label time" x="{x(index)}" y="{y(row.median)}" dy="-7">{row.mark(figure(row.median))}</text>'
+
+
+def draw_search(search: Search) -> tuple[str, int]:
+    """Returns SVG shapes and their height. Both axes are logarithmic, because the trials span powers of ten."""
+    trials = sorted(search.trials, key=lambda each: each.rate)
+    limit = search.threshold.limit
+    right = SEARCH_WIDTH - 20
+    bottom = 230
+    times = [max(each, 0.1) for each in (limit, *(trial.latency for trial in trials))]
+    lowest = floor(log10(min(times)))
+    highest = max(ceil(log10(max(times))), lowest + 1)
+    first = trials[0].rate / 1.2
+    last = trials[-1].rate * 1.2
+
+    def x(rate: float) -> float:
+        return round(_LEFT + (right - _LEFT) * log10(rate / first) / log10(last / first), 1)
+
+    def y(time: float) -> float:
+        return round(bottom - (bottom - _TOP) * (log10(max(time, 0.1)) - lowest) / (highest - lowest), 1)
+
+    shapes = [f'<text class="label" x="{_LEFT}" y="18">{escape(search.threshold.row)} (ms)</text>']
+    for time in (10**power for power in range(lowest, highest + 1)):
+        shapes.append(f'<path class="grid" d="M{_LEFT} {y(time)}H{right}"/>')
+        shapes.append(f'<text class="value" x="{_LEFT - 6}" y="{y(time)}" dy="4">{figure(time)}</text>')
+    ticks = [step * 10**power for power in range(-1, 6) for step in (1, 2, 5)]
+    shapes += [
+        *(
+            f'<text class="time" x="{x(rate)}" y="{bottom + 14}">{figure(rate)}</text>'
+            for rate in ticks
+            if first <= rate <= last
+        ),
+        f'<text class="time" x="{(_LEFT + right) / 2}" y="{bottom + 30}">copies per second (a ring has failed)</text>',
+        f'<path class="line l1" stroke-dasharray="4 4" d="M{_LEFT} {y(limit)}H{right}"/>',
+        f'<text class="label" x="{_LEFT + 4}" y="{y(limit)}" dy="-5">threshold</text>',
+        f'<path class="line l0" d="M{"L".join(f"{x(each.rate)} {y(each.latency)}" for each in trials)}"/>',
+    ]
+    for each in trials:
+        look = 'class="line l1" r="4"' if each.failure else 'class="sample l0" r="3"'
+        shapes.append(f'<circle {look} cx="{x(each.rate)}" cy="{y(each.latency)}"/>')
+    return "\n".join(shapes), bottom + 38

@@ -61,7 +61,7 @@ class Discovery:
             ]
             if names.get("kind") == source.kind and source.tree["apiVersion"] in versions:
                 return Resource(version, names.get("plural", ""), spec.get("scope") != "Cluster")
-        hint = "check the apiVersion, or add its CRD to the manifest"
+        hint = "check the apiVersion, or add its CRD to the manifest or to --setup"
         if kinds:
             hint = suggest_name(source.kind, list(kinds), "kinds")
         raise source.error_at(("kind",), f"the cluster has no kind {source.kind} in {version}: {hint}")

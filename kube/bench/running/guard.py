@@ -6,6 +6,7 @@ from functools import cache
 
 from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS
 from kube.apimachinery.patch.merge import apply_merge_patch
+from kube.bench.http.connection import RefusedError
 from kube.bench.http.target import RunTarget
 from kube.bench.inputs import effects
 from kube.bench.inputs.effects import DISK, NEIGHBORS, UNKNOWN, Harm
@@ -27,6 +28,7 @@ class Guard:
         self._plan = plan
         self._target = target
         self._created = [each for each in plan.all_sources if each not in discovery.existing]
+        self._resources = discovery.resources
         self._list = cache(self._list_objects)
 
     def find_harms(self) -> Harms:
@@ -37,6 +39,8 @@ class Guard:
                 known.add((source, path, harm))
                 yield f"{source.reference}: {path or 'it'}", harm
         yield from self._check_host_names()
+        if self._plan.command:
+            yield from self._check_operator()
         for step in self._plan.steps:
             if step.body:
                 original = self._plan.find_object(step.workload, step.object)
@@ -64,6 +68,23 @@ class Guard:
                 yield "its PVC" if source.pod else "", Harm("disks", why)
         if self._plan.namespace:
             yield from self._check_neighbors(source, original)
+
+    def _check_operator(self) -> Harms:
+        """An operator reconciles every object of its kinds that it can see, and not only the copies."""
+        served = {self._plan.find_object(step.workload, step.object) for step in self._plan.steps}
+        for resource in sorted({self._resources[each] for each in self._created if each in served}):
+            for namespace in ("", self._target.namespace):  # the user may lack the right to list all
+                path = f"{resource.build_path(namespace)}?limit=1"
+                try:
+                    listed = self._target.endpoint.call("GET", path, allowed=404)
+                except RefusedError as error:
+                    if error.status != 403:
+                        raise
+                    continue
+                for each in get_map(listed).get("items") or ():
+                    why = f"could also change the existing {resource.plural}, such as {each['metadata']['name']}"
+                    yield "the operator", Harm("neighbors", why)
+                break
 
     def _check_host_names(self) -> Harms:
         """Only the cluster can tell that ``db.prod`` is a Service, to which a copy's programs could write."""

@@ -1,7 +1,7 @@
 """Watches a run's objects, and tells when a write has taken effect."""
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -12,7 +12,7 @@ from kube.api import readiness
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.load import Generator
 from kube.bench.http.streams import Event, Object, Pool, Watch
-from kube.bench.inputs.sources import Tree
+from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.rows import Measurement
 from kube.bench.running.operations import Operation
 from kube.bench.running.owners import OwnerResolver
@@ -20,6 +20,8 @@ from kube.bench.running.pods import READY, Key, Pod, PodTracker
 from kube.bench.running.preparation import Preparation, Template
 
 OWNER_CONNECTIONS = 4
+_KOPF_HANDLED = "kopf.zalando.org/last-handled-configuration"
+"""kopf reports in this annotation, and not in the status, that its handlers have finished."""
 
 
 @dataclass(slots=True)
@@ -67,7 +69,8 @@ class Tracked:
         except ValueError as error:
             raise BenchmarkError(f"--until: {error}") from None
         if source.is_custom and goal.reads_status:  # many operators report no observedGeneration
-            self.compare(tree["metadata"].get("generation"), tree.get("status"))
+            handled = get_map(tree, "metadata", "annotations").get(_KOPF_HANDLED)
+            self.compare(tree["metadata"].get("generation"), (tree.get("status"), handled))
             self.is_ready &= bool(goal.name) or readiness.is_status_current(tree)
         elif source.has_pods and self.operation and self.operation.verb == "patch" and source.kind != "Job":
             self.is_ready &= readiness.is_ready(tree)  # a Deployment stays Available during its rollout
@@ -83,6 +86,9 @@ class Observer:
         self.pods = PodTracker()
         self.deletions: dict[str, dict[int, str]] = defaultdict(dict)
         """The paths of the objects that this step has deleted, by query and version."""
+        self.changes: Counter[int] = Counter()
+        """The events of each copy's objects, by the copy's number."""
+        self.has_seen_stale_status = False
         self.ignored_copies: set[str] = set()
         """The labels of copies whose workload is not watched."""
         self._unresolved: dict[Key, list[tuple[Event[Pod], float]]] = {}
@@ -144,12 +150,13 @@ class Observer:
         return tracked
 
     def _handle_pod_event(self, event: Event[Pod], line: bytes, now: float) -> None:
+        self.measurement.has_seen_pods = True
         metadata = event.object.metadata
         target = self._prepared.target
         key = metadata.key
         if key in self._unresolved:
             self._unresolved[key].append((event, now))
-        elif event.type != "ADDED" or self._prepared.plan.is_for_operator:
+        elif event.type != "ADDED" or self._prepared.plan.is_sample:
             self.pods.update(event.object, now, self.measurement, is_gone=event.type == "DELETED")
         elif metadata.namespace == target.namespace or metadata.namespace.startswith(target.run_id):
             self._unresolved[key] = [(event, now)]
@@ -176,6 +183,7 @@ class Observer:
         tracked = objects.get(key)
         if tracked is None:
             return
+        self.changes[tracked.copy] += 1
         template = tracked.template
         operation = tracked.operation
         if event.type == "DELETED":
@@ -206,6 +214,7 @@ class Observer:
         else:
             tracked.update(msgspec.json.decode(line)["object"])
         tracked.is_ready &= not tracked.is_stale
+        self.has_seen_stale_status |= tracked.is_stale
         tracked.settle(now)
 
     def explain(self) -> NotReadyError:

@@ -134,7 +134,7 @@ class Preparation:
 
     def _build_query(self, resource: Resource) -> str:
         path = resource.build_path("" if self._spans_namespaces else self.target.namespace)
-        if self.plan.is_for_operator:  # it may replace the labels of a copy
+        if self.plan.keeps_sample:  # the operator may replace the labels of a copy
             return f"{path}?"
         is_private = resource.is_namespaced and not self._spans_namespaces and not self.plan.namespace
         # An operator's pods lack the run's label.
@@ -222,6 +222,8 @@ class Preparation:
             error = self._dry_run(source, tree)
             if error and not (len(sources) > 1 and _may_lack_its_copy(source, error)):
                 raise source.error_at(find_field(error), error.message)
+            if source in awaited and until and self.plan.command and not error:
+                self._require_unmet_goal(source, tree, until)
             resource = self.discovery.resources[source]
             namespace = self._fill(copier.get_namespace(source))
             yield Template(
@@ -240,6 +242,18 @@ class Preparation:
                 "nothing says when this custom resource is ready: give a condition, as in --until Ready. "
                 "To measure only its creation, give --until create",
             )
+
+    def _require_unmet_goal(self, source: Source, tree: Tree, until: str) -> None:
+        """A workload file may also have objects that the operator does not serve."""
+        if self.plan.is_sample or until.lower() != "create":
+            body = self._encode(tree).replace(COPY, "0").replace(ARRIVAL, "0").encode()
+            stored = self.target.endpoint.call("POST", f"{self._build_path(source)}?dryRun=All", body)
+            try:
+                is_met = parse_goal(until).is_met(stored)
+            except ValueError as error:
+                raise BenchmarkError(f"--until: {error}") from None
+            if is_met:
+                raise BenchmarkError(f"{until} holds before the operator has run: choose another --until")
 
     def _check_patch(self, step: Step, index: int) -> None:
         """No object exists yet, so the server checks a patched copy. Without merged lists, only its syntax counts."""

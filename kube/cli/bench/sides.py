@@ -14,7 +14,7 @@ import click
 
 from kube.base.shell import split_command
 from kube.bench.errors import BenchmarkError
-from kube.bench.harness import Parser, parse
+from kube.bench.harness import FOR_USERS, Parser, parse, split_program
 from kube.cli.errors import CommandError
 
 SWITCHES = ("--yes", "--expect-broken-pods", "-h", "--help")
@@ -29,12 +29,6 @@ class Side(NamedTuple):
     arguments: list[str]
 
 
-def split_program(arguments: list[str]) -> tuple[list[str], list[str]]:
-    """From ``--`` on, the arguments are the command line of the user's program."""
-    end = arguments.index("--") if "--" in arguments else len(arguments)
-    return arguments[:end], arguments[end:]
-
-
 def join_up_options(arguments: list[str]) -> list[str]:
     """Joins --up with its value, which argparse would otherwise take for an option."""
     words = iter(arguments)
@@ -43,15 +37,14 @@ def join_up_options(arguments: list[str]) -> list[str]:
 
 def find_files(arguments: list[str]) -> list[int]:
     """Returns the positions of the files among the arguments of `kube bench run`, whose parser is slow to import."""
-    own, rest = split_program(arguments)
     found = []
-    words = iter(enumerate(own))
+    words = iter(enumerate(split_program(arguments)[0]))
     for index, word in words:
         if word == "-" or not word.startswith("-"):
             found.append(index)
         elif "=" not in word and word not in SWITCHES and not re.match(r"-n.", word):
             next(words, None)
-    return [*found, *range(len(own) + 1, len(own) + len(rest))]
+    return found
 
 
 def split_by_file(arguments: list[str]) -> list[list[str]]:
@@ -69,7 +62,7 @@ def choose_files(before: list[str], after: list[str], options: Namespace) -> tup
     """Takes the arguments for each of two files. Raises UsageError and CommandError."""
     from kube.cli.bench import run  # noqa: PLC0415  # slow to import
 
-    flags = [word.partition("=")[0] for word in after]
+    flags = [word.partition("=")[0] for word in split_program(after)[0]]
     has_two_clusters = flags.count("--up") + flags.count("--kubeconfig") > 1 or flags.count("--context") > 1
     if options.against or options.sweep or options.baseline is not None or has_two_clusters:
         raise click.UsageError("two files can't be used with --against, --baseline, --sweep or two clusters")
@@ -96,16 +89,15 @@ def confirm_borrowed_cluster(given: Namespace, preview: str) -> list[str]:
 
 def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> tuple[Side, Side] | None:
     """Returns the earlier and the later version, or None if nothing is compared. Raises UsageError."""
-    if names in (["run"], ["operator"]):
+    is_for_users = names[0] in FOR_USERS
+    if is_for_users:
         arguments = ["--runs=1", *arguments]  # the turns repeat them
-    # An operator's command may have a --kubeconfig flag of its own.
-    if (
-        options.against
-        and names != ["operator"]
-        and any(word.startswith("--kubeconfig") for word in arguments)
-    ):
+    own, program = split_program(arguments)  # an operator's command may have a --kubeconfig flag of its own
+    if options.against and any(word.startswith("--kubeconfig") for word in own):
         raise click.UsageError("--against starts clusters of its own, so it can't be used with --kubeconfig")
-    if names == ["run"] and options.baseline is None and (sides := _choose_clusters(arguments)):
+    if is_for_users and (sides := _choose_clusters(names[0], arguments)):
+        if options.baseline is not None:
+            raise click.UsageError("--baseline can't be used with two clusters")
         if options.against:
             raise click.UsageError("--against can't be used with two sets of --up options")
         return sides
@@ -119,9 +111,8 @@ def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> 
                 f"{flag} can only be used with --against or --baseline, or with two clusters or files"
             )
         return None
-    if names != ["operator"] or options.against:
-        raise click.UsageError("--baseline can only be used with kube bench operator, and without --against")
-    own, program = split_program(arguments)
+    if not is_for_users or options.against:
+        raise click.UsageError("--baseline can only be used with an operator, and without --against")
     try:
         baseline = split_command(options.baseline)
     except ValueError as error:
@@ -130,13 +121,17 @@ def choose_sides(names: list[str], arguments: list[str], options: Namespace) -> 
         raise click.UsageError(
             "name both versions, as in: --baseline './old/manager --flag' -- ./manager --flag"
         )
+    if any(word.startswith("--kubeconfig") for word in own):
+        given = parse_options(names[0], arguments)
+        preview = f"{_preview(names[0], arguments)}So does this one: {shlex.join(baseline)}\n"
+        own += confirm_borrowed_cluster(given, preview)
     return (
         Side(f"before: {shlex.join(baseline)}", sys.executable, [*own, "--", *baseline]),
-        Side(f"after: {shlex.join(program[1:])}", sys.executable, arguments),
+        Side(f"after: {shlex.join(program[1:])}", sys.executable, [*own, *program]),
     )
 
 
-def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
+def _choose_clusters(benchmark: str, arguments: list[str]) -> tuple[Side, Side] | None:
     """Returns the clusters of `kube bench run` in the order of their options, if there are two."""
     parser = Parser(prog="kube bench run", add_help=False, allow_abbrev=False)
     for name in ("up", "kubeconfig", "context"):
@@ -149,7 +144,8 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
         )
     parser.add_argument("--nodes")
     parser.add_argument("--yes", action="store_true")
-    options, shared = parser.parse_known_args(arguments)
+    own, program = split_program(arguments)
+    options, shared = parser.parse_known_args(own)
     clusters = [{name: value} for name, value in options.given if name != "context"]
     contexts = [value for name, value in options.given if name == "context"]
     if len(clusters) < 2 and len(contexts) < 2:
@@ -170,19 +166,29 @@ def _choose_clusters(arguments: list[str]) -> tuple[Side, Side] | None:
         flags = []
         title = f"{label} ({' '.join(f'--{name} {shlex.quote(value)}' for name, value in cluster.items())})"
         if "kubeconfig" in cluster:
-            confirm_once(cluster, partial(_preview, shared), ask=not options.yes)
+            confirm_once(
+                cluster,
+                partial(_preview, benchmark, [*shared, "--kubeconfig=-", *program]),
+                ask=not options.yes,
+            )
             flags.append("--yes")
         elif options.nodes:
             flags.append(f"--nodes={options.nodes}")
         flags += [f"--{name}={value}" for name, value in cluster.items()]
-        sides.append(Side(title, sys.executable, shared + flags))
+        sides.append(Side(title, sys.executable, shared + flags + program))
     return sides[0], sides[1]
 
 
-def _preview(arguments: list[str]) -> str:
+def parse_options(benchmark: str, arguments: list[str]) -> Namespace:
+    from kube.cli.bench import operator, run  # noqa: PLC0415  # slow to import
+
+    return parse(benchmark, operator if benchmark == "operator" else run, arguments)
+
+
+def _preview(benchmark: str, arguments: list[str]) -> str:
     from kube.cli.bench import run  # noqa: PLC0415  # slow to import
 
-    return run.read_plan(parse("run", run, arguments)).preview()
+    return run.read_plan(parse_options(benchmark, arguments)).preview()
 
 
 def confirm_once(cluster: dict[str, str], preview: Callable[[], str], *, ask: bool) -> None:

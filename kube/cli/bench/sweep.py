@@ -9,33 +9,33 @@ import click
 from msgspec.structs import replace
 
 from kube.bench.errors import BenchmarkError
-from kube.bench.harness import SWEPT_OPTIONS, parse
+from kube.bench.harness import SWEPT_OPTIONS, split_program
 from kube.bench.reporting import busy
-from kube.bench.reporting.results import Result, Sweep, figure
+from kube.bench.reporting.results import Result, Sweep
 from kube.bench.rows import HEALTH_ROWS
 from kube.cli.bench import run
-from kube.cli.bench.sides import Side, confirm_borrowed_cluster
+from kube.cli.bench.sides import Side, confirm_borrowed_cluster, parse_options
 from kube.cli.errors import CommandError
 
 TURNS = 3
 
 
-def plan_sweep(arguments: list[str], options: Namespace) -> tuple[Sweep, list[Side], int]:
+def plan_sweep(name: str, arguments: list[str], options: Namespace) -> tuple[Sweep, list[Side], int]:
     """Also returns a side for each value, and the number of turns. Raises UsageError and CommandError."""
-    flags = [word.partition("=")[0] for word in arguments]
+    flags = [word.partition("=")[0] for word in split_program(arguments)[0]]
     has_two_clusters = any(flags.count(each) > 1 for each in ("--up", "--kubeconfig", "--context"))
     if options.against or options.baseline is not None or options.fail_if_worse or has_two_clusters:
         raise click.UsageError(
             "--sweep can't be used with --against, --baseline, --fail-if-worse or two clusters"
         )
     sweep = _parse_sweep(options.sweep)
-    given = parse("run", run, arguments)
+    given = parse_options(name, arguments)
     if f"--{sweep.option}" in (*flags, *re.split(r"[\s=]", given.up or "")):
         raise click.UsageError(f"--sweep sets --{sweep.option}, so leave that out")
     previews = []
     for label in sweep.labels:
         try:
-            plan, _ = run.read_options(parse("run", run, [f"--{label}", *arguments]))
+            plan, _ = run.read_options(parse_options(name, [f"--{label}", *arguments]))
         except BenchmarkError as error:
             raise CommandError(f"with {label}: {error}") from None
         previews.append(f"With {label}: {plan.preview()}")
@@ -114,7 +114,7 @@ def _join_texts(by_label: dict[str, dict[str, str]]) -> dict[str, str]:
 
 def _build_table(results: Mapping[str, Result]) -> list[list[str]]:
     columns = [
-        {row.name: row.mark(figure(row.median)) for row in each.rows if not row.too_few_values}
+        {row.name: row.mark(row.format_with_spread()) for row in each.rows if not row.too_few_values}
         for each in results.values()
     ]
     units = {

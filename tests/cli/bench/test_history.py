@@ -109,11 +109,11 @@ def test_the_completed_turns_are_saved_if_a_later_one_fails():
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ("store/raft --baseline old", "only be used with kube bench operator"),
+        ("store/raft --baseline old", "only be used with an operator"),
         ("store/raft --fail-if-worse", "only be used with --against or --baseline"),
         ("store/raft --turns 3", "--turns can only be used"),
         ("store/raft --up= --up= --turns 3", "--turns can only be used"),
-        ("run w --up= --up= --baseline old", "only be used with kube bench operator"),
+        ("run w --up= --up= --baseline old", "can't be used with two clusters"),
         ("run w --up= --up= --against old", "two sets of --up"),
         ("run w --kubeconfig=a --against old", "starts clusters of its own"),
         ("apiserver/list --kubeconfig a --against old", "starts clusters of its own"),

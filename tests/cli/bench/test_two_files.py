@@ -87,7 +87,8 @@ def test_the_command_calls_a_longer_start_delay_worse(capfd):
         ("a --count 3 -n x --yes", ["a --count 3 -n x --yes"]),
         ("--count 3 a b", ["--count 3 a", "--count 3 b"]),
         ("- --yes b --rate=1", ["- --yes --rate=1", "--yes b --rate=1"]),
-        ("-nx a -- -b", ["-nx a --", "-nx -- -b"]),
+        ("-nx a -- ./manager b", ["-nx a -- ./manager b"]),
+        ("a b -- ./manager", ["a -- ./manager", "b -- ./manager"]),
     ],
 )
 def test_files_are_found_between_the_options(line, expected):

@@ -1,0 +1,139 @@
+"""`--rate max`: chooses the rate of each trial, judges it, and names the bottleneck. Does no I/O.
+
+Short trials raise the rate fourfold until one fails, whose throughput estimates the capacity. Only full trials count
+as evidence. They start just below the estimate, and close in until a rate that passes and one that fails are within
+a tenth of each other. The failing rate is then tried again, because a pause of the machine can fail any trial.
+
+A threshold alone would overstate the capacity: a backlog needs time to exceed it. So a trial also fails if its
+times keep growing.
+"""
+
+from collections.abc import Generator, Sequence
+from math import sqrt
+
+from kube.bench.http.load import BUSY
+from kube.bench.reporting.results import Trial, figure, percentile
+from kube.bench.rows import WATCH_LAG, Measurement
+
+FIRST_RATE = 10.0
+LEAST_RATE = 0.5
+RAMP = 4
+PRECISION = 1.1
+LEAST_SECONDS = 10.0
+MOST_SECONDS = 60.0
+MOST_GROWTH = 0.05
+"""The seconds by which times may grow in each second. A rate that is 5 % above the capacity causes this growth."""
+SATURATED = 0.9
+OPERATOR = "the operator"
+CLUSTER = "the cluster"
+GENERATOR = "the load generator"
+
+
+def choose_duration(limit: float) -> float:
+    """Returns the seconds of a full trial, for a threshold in seconds."""
+    return min(max(5 * limit, LEAST_SECONDS), MOST_SECONDS)
+
+
+def choose_trials(limit: float) -> Generator[tuple[float, float], Trial, tuple[Trial | None, Trial]]:
+    """Yields a rate and a duration, and is sent the outcome. ``limit`` is the threshold in seconds.
+
+    Returns the best trial that passed, and the one above it that failed.
+    """
+    seconds = choose_duration(limit)
+    rate = FIRST_RATE
+    while not (trial := (yield rate, seconds / RAMP)).failure:
+        rate *= RAMP
+    rate = min(0.95 * trial.throughput, rate)
+    passed: Trial | None = None
+    failed: Trial | None = None
+    factor = PRECISION
+    while True:
+        trial = yield max(float(f"{rate:.3g}"), LEAST_RATE), seconds
+        if trial.failure and failed and trial.rate == failed.rate:
+            return passed, trial
+        if trial.failure:
+            failed = trial
+        else:
+            passed = trial
+            if failed and failed.rate <= passed.rate:
+                failed = None
+        if passed and failed:
+            rate = _choose_rate_between(passed, failed)
+            factor = PRECISION
+        else:
+            rate = trial.rate * factor if passed else min(trial.rate / factor, 0.95 * trial.throughput)
+            factor = min(factor**2, RAMP)
+
+
+def _choose_rate_between(passed: Trial, failed: Trial) -> float:
+    if failed.rate <= 1.01 * PRECISION * passed.rate:  # rates are rounded
+        return failed.rate
+    if passed.rate / PRECISION < failed.throughput < failed.rate / PRECISION:  # it shows the capacity
+        return max(0.95 * failed.throughput, PRECISION * passed.rate)
+    return sqrt(passed.rate * failed.rate)
+
+
+def measure_growth(due: Sequence[float], times: Sequence[float]) -> float:
+    """Compares the first third of the arrivals with the last, by their lower quartiles, which a pause hardly moves."""
+    ordered = sorted(zip(due, times, strict=True))
+    third = len(ordered) // 3
+    if not third:
+        return 0.0
+    first, last = (percentile([time for _, time in part], 25) for part in (ordered[:third], ordered[-third:]))
+    return (last - first) / (ordered[-third][0] - ordered[0][0])
+
+
+def judge_trial(
+    rate: float, seconds: float, latency: float, measurement: Measurement, *, is_met: bool
+) -> Trial:
+    """``latency`` is the value of the threshold's row, in milliseconds."""
+    ended = sorted(measurement.ended)
+    cut = len(ended) // 10  # the first and the last copies would add their latency to the divisor
+    span = ended[-1 - cut] - ended[cut]
+    throughput = (len(ended) - 1 - 2 * cut) / span if span else rate
+    times = [end - due for due, end in zip(measurement.due, measurement.ended, strict=True)]
+    failure = ""
+    if not is_met:
+        failure = "too slow"
+    elif measure_growth(measurement.due, times) > MOST_GROWTH:
+        failure = "a backlog grows"
+    trial = Trial(rate, seconds, latency, throughput, failure)
+    if failure:
+        trial.bottleneck, trial.evidence, trial.is_lower_bound = _find_bottleneck(measurement, times)
+    return trial
+
+
+def _find_bottleneck(measurement: Measurement, times: list[float]) -> tuple[str, str, bool]:
+    """A process that waits for a processor is as busy as one that has it. So other load can't shift the blame."""
+    tail = percentile(times, 99)
+    late = percentile(measurement.lateness, 99)
+    if measurement.is_generator_overloaded:
+        return GENERATOR, "it had no time to spare", True
+    if late > tail / 2:
+        return GENERATOR, f"it sent requests up to {figure(1e3 * late)} ms late", True
+    answers = [
+        each for name, each in measurement.times.items() if name.endswith(("latency", WATCH_LAG)) and each
+    ]
+    answer = max(percentile(each, 99) for each in answers)
+    answered = (
+        f"the API server's share of the {figure(1e3 * tail)} ms for a slow copy was {figure(1e3 * answer)} ms"
+    )
+    if measurement.server_demand > SATURATED:
+        return CLUSTER, f"its process was busy for {measurement.server_demand:.0%} of the time", True
+    if measurement.costs is None or answer > tail / 2:
+        return CLUSTER, answered, True
+    if measurement.has_seen_pods and measurement.sample.server is None:
+        return f"{OPERATOR} or {CLUSTER}", "the operator may have waited for the cluster to start pods", True
+    queued = measurement.operator_queued
+    if queued > 1 - BUSY and queued + measurement.operator_running > BUSY:
+        return OPERATOR, f"it waited for a processor for {min(queued, 1):.0%} of the time", True
+    return OPERATOR, answered, False
+
+
+def describe_limit(passed: Trial | None, failed: Trial) -> str:
+    cause = f"At {failed.rate:g}/s, {failed.bottleneck} was the bottleneck: {failed.evidence}"
+    if passed is None:
+        return f"none. {cause}"
+    if failed.is_lower_bound:
+        return f"at least {passed.rate:g}/s, which is only a lower bound. {cause}"
+    return f"{passed.rate:g}/s. {cause}"
