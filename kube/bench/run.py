@@ -253,6 +253,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         discovery = Discovery(plan, target)
         refuse(Guard(plan, target, discovery).find_harms())
         check = partial(refuse, AdmissionCheck(plan, target, discovery, neighbors).find_harms())
+        measurement = None
         with ExitStack() as stack:
             operator = None
             if plan.command:
@@ -265,8 +266,8 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
             prepared = Preparation(plan, target, discovery, cleanup, check=check)
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
-            return run_steps(report, prepared, title, operator)
-        return None
+            measurement = run_steps(report, prepared, title, operator)
+        return measurement
 
     return run_once
 
@@ -286,6 +287,7 @@ def _run_on_own_cluster(
     report: Report, options: RunOptions, plan: Plan, title: str
 ) -> rows.Measurement | None:
     flags, simulation = _choose_cluster(report, plan, options)
+    measurement = None
     with programs() as cluster, ExitStack() as stack:
         token = secrets.token_hex(16)
         log = None
@@ -323,8 +325,8 @@ def _run_on_own_cluster(
                 stack.callback(operator.revive)
         stack.enter_context(_explaining(report, plan, cluster.folder / "config", None))
         prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
-        return run_steps(report, prepared, title, operator, log)
-    return None
+        measurement = run_steps(report, prepared, title, operator, log)
+    return measurement
 
 
 async def _apply_setup(kubeconfig: Path, paths: Sequence[Path]) -> None:

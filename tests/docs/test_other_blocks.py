@@ -61,6 +61,8 @@ NOT_RUN = {
         *("benchmarking: helm template", "programs: helm template", "programs: shop/api:"),
         *(
             "benchmarking: git show",
+            "benchmarking: --rate max",
+            "benchmarking: a backlog grows",
             "writing-webhooks: install.yaml",
             "program-rules: ENTRYPOINT",
             "commands: kube crd",

@@ -68,8 +68,8 @@ class Tracked:
             self.is_ready = goal.is_met(tree)
         except ValueError as error:
             raise BenchmarkError(f"--until: {error}") from None
-        if source.is_custom and goal.reads_status:  # many operators report no observedGeneration
-            handled = get_map(tree, "metadata", "annotations").get(_KOPF_HANDLED)
+        handled = get_map(tree, "metadata", "annotations").get(_KOPF_HANDLED)
+        if source.is_custom and (goal.reads_status or handled):  # many operators report no observedGeneration
             self.compare(tree["metadata"].get("generation"), (tree.get("status"), handled))
             self.is_ready &= bool(goal.name) or readiness.is_status_current(tree)
         elif source.has_pods and self.operation and self.operation.verb == "patch" and source.kind != "Job":
