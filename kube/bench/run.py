@@ -267,7 +267,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
             measurement = run_steps(report, prepared, title, operator)
-        return measurement
+        return measurement  # noqa: RET504  # it stays None if _explaining has caught an invalid step
 
     return run_once
 
@@ -326,7 +326,7 @@ def _run_on_own_cluster(
         stack.enter_context(_explaining(report, plan, cluster.folder / "config", None))
         prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
         measurement = run_steps(report, prepared, title, operator, log)
-    return measurement
+    return measurement  # noqa: RET504  # it stays None if _explaining has caught an invalid step
 
 
 async def _apply_setup(kubeconfig: Path, paths: Sequence[Path]) -> None:

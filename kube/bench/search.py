@@ -23,7 +23,9 @@ LEAST_SECONDS = 10.0
 MOST_SECONDS = 60.0
 MOST_GROWTH = 0.05
 """The seconds by which times may grow in each second. A rate that is 5 % above the capacity causes this growth."""
-SATURATED = 0.9
+SATURATED = 0.97
+NEARLY_SATURATED = 0.9
+"""On a loaded machine, a server that keeps up can be this busy, because it waits for a processor at each wake-up."""
 OPERATOR = "the operator"
 CLUSTER = "the cluster"
 GENERATOR = "the load generator"
@@ -92,41 +94,42 @@ def judge_trial(
     span = ended[-1 - cut] - ended[cut]
     throughput = (len(ended) - 1 - 2 * cut) / span if span else rate
     times = [end - due for due, end in zip(measurement.due, measurement.ended, strict=True)]
-    failure = ""
-    if not is_met:
-        failure = "too slow"
-    elif measure_growth(measurement.due, times) > MOST_GROWTH:
-        failure = "a backlog grows"
-    trial = Trial(rate, seconds, latency, throughput, failure)
-    if failure:
-        trial.bottleneck, trial.evidence, trial.is_lower_bound = _find_bottleneck(measurement, times)
+    has_backlog = measure_growth(measurement.due, times) > MOST_GROWTH
+    trial = Trial(rate, seconds, latency, throughput)
+    if has_backlog or not is_met:
+        trial.failure = "a backlog grows" if is_met else "too slow"
+        # A backlog delays the median copy, whereas a pause of the machine reaches only the tail.
+        found = _find_bottleneck(measurement, times, 50 if has_backlog else 99)
+        trial.bottleneck, trial.evidence, trial.is_lower_bound = found
     return trial
 
 
-def _find_bottleneck(measurement: Measurement, times: list[float]) -> tuple[str, str, bool]:
-    """A process that waits for a processor is as busy as one that has it. So other load can't shift the blame."""
-    tail = percentile(times, 99)
-    late = percentile(measurement.lateness, 99)
+def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) -> tuple[str, str, bool]:
+    """A process that waits for a processor is as busy as one that has it. So other load can't hide a bottleneck."""
+    total = percentile(times, rank)
+    late = percentile(measurement.lateness, rank)
     if measurement.is_generator_overloaded:
         return GENERATOR, "it had no time to spare", True
-    if late > tail / 2:
-        return GENERATOR, f"it sent requests up to {figure(1e3 * late)} ms late", True
+    if late > total / 2:
+        return GENERATOR, f"it sent requests {figure(1e3 * late)} ms late (p{rank})", True
     answers = [
         each for name, each in measurement.times.items() if name.endswith(("latency", WATCH_LAG)) and each
     ]
-    answer = max(percentile(each, 99) for each in answers)
-    answered = (
-        f"the API server's share of the {figure(1e3 * tail)} ms for a slow copy was {figure(1e3 * answer)} ms"
-    )
-    if measurement.server_demand > SATURATED:
-        return CLUSTER, f"its process was busy for {measurement.server_demand:.0%} of the time", True
-    if measurement.costs is None or answer > tail / 2:
+    answer = max(percentile(each, rank) for each in answers)
+    answered = f"a copy took {figure(1e3 * total)} ms, and a request or its event {figure(1e3 * answer)} ms (p{rank})"
+    demand = measurement.server_demand
+    busy = f"the server was busy for {demand:.0%} of the time"
+    if demand > SATURATED or (demand > NEARLY_SATURATED and answer > total / 4):
+        return CLUSTER, busy, True
+    if measurement.costs is None or answer > total / 2:
         return CLUSTER, answered, True
     if measurement.has_seen_pods and measurement.sample.server is None:
         return f"{OPERATOR} or {CLUSTER}", "the operator may have waited for the cluster to start pods", True
     queued = measurement.operator_queued
     if queued > 1 - BUSY and queued + measurement.operator_running > BUSY:
         return OPERATOR, f"it waited for a processor for {min(queued, 1):.0%} of the time", True
+    if demand > NEARLY_SATURATED:
+        return OPERATOR, f"{answered}, but {busy}", True
     return OPERATOR, answered, False
 
 

@@ -83,7 +83,9 @@ def test_a_threshold_below_the_time_of_a_single_copy_has_no_rate():
         ({"operator_running": 0.4, "operator_queued": 0.55}, search.OPERATOR, True),
         ({"has_seen_pods": True}, search.OPERATOR, False),
         ({"has_seen_pods": True, "sample": Sample()}, "the operator or the cluster", True),
-        ({"server_demand": 0.97}, search.CLUSTER, True),
+        ({"server_demand": 0.92}, search.OPERATOR, True),
+        ({"server_demand": 0.92, "answer": 2}, search.CLUSTER, True),
+        ({"server_demand": 0.99}, search.CLUSTER, True),
         ({"answer": 8}, search.CLUSTER, True),
         ({"costs": None}, search.CLUSTER, True),
         ({"answer": 8, "late": 8}, search.GENERATOR, True),
@@ -95,6 +97,12 @@ def test_the_bottleneck_follows_from_where_the_time_went(fields, bottleneck, is_
     passed = judge(19, 10, 2, queue(19, 10, 20))
     assert (failed.bottleneck, failed.is_lower_bound) == (bottleneck, is_lower_bound)
     assert ("only a lower bound" in search.describe_limit(passed, failed)) == is_lower_bound
+
+
+def test_a_pause_of_the_server_is_not_blamed_for_the_operators_backlog():
+    measurement = queue(22, 10, 20)
+    measurement.times["create latency"].extend([0.001] * 90 + [0.9] * 10)
+    assert judge(22, 10, 2, measurement).bottleneck == search.OPERATOR
 
 
 def test_without_an_operator_the_search_finds_the_clusters_limit_and_plots_it(fake):

@@ -27,6 +27,7 @@ class OperatorProcess:
         self._runner = runner
         self._report = report
         self._is_started = False
+        self._is_terminating = False
 
     def start(self) -> None:
         try:
@@ -34,9 +35,11 @@ class OperatorProcess:
         except ShakeSetupError as error:
             raise BenchmarkError(str(error)) from None
         self._is_started = True
+        self._is_terminating = False
 
     def terminate(self, wait_until: Callable[[Callable[[], bool], float], object]) -> None:
         """Like a kubelet, it lets the operator release its leader's Lease before it kills it."""
+        self._is_terminating = True
         if sys.platform != "win32":
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(self._program.pid, signal.SIGTERM)
@@ -51,7 +54,7 @@ class OperatorProcess:
 
     def revive(self) -> None:
         """Starts the operator again if it has ended, because a cleanup needs it to remove its finalizers."""
-        if self._find_exit_reason() is not None:
+        if self._is_terminating or self._find_exit_reason() is not None:
             self.kill()
             self.start()
 
