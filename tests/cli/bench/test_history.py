@@ -12,8 +12,9 @@ import click
 import msgspec
 import pytest
 
+from kube.bench.reporting import compare
 from kube.bench.reporting.results import Check, Result, Row
-from kube.cli.bench import command, compare, turns
+from kube.cli.bench import command, turns
 from kube.cli.bench.history import check_folder, save_run
 from tests.cli.bench.test_command import EXAMPLE, LINUX, QUIET, kubeconfig_of, operator_arguments, saved
 from tests.e2e.harness import kube
@@ -108,11 +109,11 @@ def test_the_completed_turns_are_saved_if_a_later_one_fails():
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ("store/raft --baseline old", "only be used with kube bench operator"),
+        ("store/raft --baseline old", "only be used with an operator"),
         ("store/raft --fail-if-worse", "only be used with --against or --baseline"),
         ("store/raft --turns 3", "--turns can only be used"),
         ("store/raft --up= --up= --turns 3", "--turns can only be used"),
-        ("run w --up= --up= --baseline old", "only be used with kube bench operator"),
+        ("run w --up= --up= --baseline old", "can't be used with two clusters"),
         ("run w --up= --up= --against old", "two sets of --up"),
         ("run w --kubeconfig=a --against old", "starts clusters of its own"),
         ("apiserver/list --kubeconfig a --against old", "starts clusters of its own"),

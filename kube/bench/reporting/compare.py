@@ -12,10 +12,17 @@ from msgspec.structs import replace
 
 from kube.apimachinery.json.text import JsonLimitError, require_limited_depth
 from kube.base import text
+from kube.bench.errors import BenchmarkError
 from kube.bench.reporting import busy
-from kube.bench.reporting.results import GENERATOR_CHART, PERCENTILES, SERVER_CHART, Result, Row, figure
-from kube.cli.bench.significance import estimate_paired, estimate_unpaired
-from kube.cli.errors import CommandError
+from kube.bench.reporting.results import (
+    EARLIER_ROW_NAMES,
+    GENERATOR_CHART,
+    PERCENTILES,
+    SERVER_CHART,
+    Result,
+    Row,
+)
+from kube.bench.reporting.significance import estimate_paired, estimate_unpaired
 
 LEVEL = 0.05
 """The highest probability that a comparison of unchanged code calls any row better or worse."""
@@ -46,23 +53,23 @@ PAIRED_CHANGE = (
 DRIFT = "drift could explain the change"
 SCATTER = "its runs vary too much"
 REDEFINED = "its definition has changed"
-AMOUNTS = frozenset({"B", "KiB", "MiB", "MB", "per object"})
+AMOUNTS = frozenset({"B", "KiB", "MiB", "MB", "per object", "per copy"})
 COUNTER = "per object"
 """The unit of rows that a result leaves out if they are 0."""
 
 
 def read(path: Path) -> Result:
-    """Raises CommandError."""
+    """Raises BenchmarkError."""
     try:
         data = require_limited_depth(text.decode_and_normalize_text(path.read_bytes()).encode())
         return _correct_labels(msgspec.convert(json.loads(data), Result, strict=False))
     except OSError as error:
-        raise CommandError(f"cannot read {path}: {error.strerror}") from None
+        raise BenchmarkError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
         why = f"line {error.lineno} is not JSON: {error.msg}"
     except (text.EncodingError, msgspec.ValidationError, JsonLimitError) as error:
         why = str(error)
-    raise CommandError(f"{path} is not a result of kube bench: {why}")
+    raise BenchmarkError(f"{path} is not a result of kube bench: {why}")
 
 
 def _correct_labels(result: Result) -> Result:
@@ -75,7 +82,23 @@ def _correct_labels(result: Result) -> Result:
         each.unit = units.get(each.unit, each.unit)
         if each.title == f"{each.step}: latency":
             each.title = f"{each.step}: time until a copy is finished"
+    if result.benchmark == "operator" and "file" not in result.settings:
+        _rename_operator_rows(result)
     return result
+
+
+def _rename_operator_rows(result: Result) -> None:
+    """Up to 0.11.0, `kube bench operator` had names, definitions and defaults of its own."""
+    for row in result.rows:
+        row.name = EARLIER_ROW_NAMES.get(row.name, row.name)
+        if row.name.startswith(("create: ", "server: ")) and row.name != "create: throughput":
+            row.definition -= 1
+    for each in result.thresholds:
+        each.row = EARLIER_ROW_NAMES.get(each.row, each.row)
+    result.rows = [row for row in result.rows if row.name != "cluster: load"]
+    result.settings.pop("workload", None)
+    if result.settings.get("nodes") == 3:
+        result.settings["nodes"] = None
 
 
 class RowChange(NamedTuple):
@@ -177,22 +200,31 @@ def _rows_only_in(result: Result, other: Result) -> list[str]:
 
 
 def compare(before: Result, after: Result) -> Result:
-    """Returns a result with both sides of each row, and the changes as its summary. Raises CommandError."""
+    """Returns a result with both sides of each row, and the changes as its summary. Raises BenchmarkError."""
     if before.benchmark != after.benchmark:
-        raise CommandError(
+        raise BenchmarkError(
             f"these are results of different benchmarks: {before.benchmark} and {after.benchmark}"
         )
     changes = compare_rows(before, after)
     invalid = before.invalid + after.invalid
     if not changes and not invalid:
-        raise CommandError("the results have no row in common; run the benchmark twice with the same options")
+        raise BenchmarkError(
+            "the results have no row in common; run the benchmark twice with the same options"
+        )
     rows, summary = [], [["", "before", "after", "unit", "change", "verdict"]]
     for first, second, outcome, _ in changes:
         if second.is_detail and second.chart == PERCENTILES:
             continue
         change = _format_change(first, second, is_paired=have_alternated(before, after))
         summary.append(
-            [second.name, figure(first.median), figure(second.median), second.unit, change, outcome]
+            [
+                second.name,
+                first.format_with_spread(),
+                second.format_with_spread(),
+                second.unit,
+                change,
+                outcome,
+            ]
         )
         rows.append(
             replace(
@@ -241,6 +273,7 @@ def compare(before: Result, after: Result) -> Result:
         notes=notes,
         invalid=invalid,
         sweep=None,
+        search=None,
         checks=after.checks
         + [replace(each, text=f"before: {each.text}") for each in before.guarantees.values()],
         facts=(files if are_two_files(before, after) else {}) | _merge_facts(before.facts, after.facts),
@@ -283,8 +316,8 @@ def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
 
 
 def _alternating_command(before: Result, result: Result) -> str:
-    if result.benchmark == "operator":
-        return "kube bench operator --baseline OLD ... -- NEW"
+    if result.benchmark == "operator" or result.settings.get("command"):
+        return f"kube bench {result.benchmark.partition('/')[0]} --baseline OLD ... -- NEW"
     if before.settings.get("workload") != result.settings.get("workload"):
         return "kube bench run BEFORE.yaml AFTER.yaml"
     if result.settings.get("kubeconfig"):
@@ -319,7 +352,7 @@ def _differences(before: Result, after: Result) -> dict[str, tuple[object, objec
     return {
         key: (old[key], value)
         for key, value in new.items()
-        if key not in {"busy", "load", "runs", "rounds", "file", "yes", "allow"}
+        if key not in {"busy", "load", "runs", "rounds", "file", "yes", "allow", "expect"}
         and old.get(key, value) != value
     }
 
