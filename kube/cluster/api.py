@@ -54,6 +54,7 @@ from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cluster.component_checks import build_component_checks
 from kube.cluster.config import RUNTIMES, ClusterConfig
+from kube.cluster.impersonation import ImpersonatingBackend
 from kube.cri.programs.rules import has_rule
 from kube.kubelet.simulated.pod_rules import iter_endless_containers
 from kube.store.kv import Store
@@ -207,7 +208,7 @@ class ClusterApiServer:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # lazy import: few clusters are traced
 
             transport = TracedTransport(transport, tracer)
-        return Client(
+        client = Client(
             transport,
             resources=self.loopback.resources,
             namespace=namespace,
@@ -220,6 +221,15 @@ class ClusterApiServer:
                 has_lasting_store=self._config.has_lasting_store,
             ),
         )
+
+        def impersonate(name: str, groups: tuple[str, ...]) -> "Client":
+            other = ImpersonatingBackend(backend, self.loopback, name, groups)
+            return self._new_client(
+                user, namespace, other, system=system, find_kubelet=find_kubelet, documents=documents
+            )
+
+        client._create_impersonating_client = impersonate  # noqa: SLF001  # not an argument for users
+        return client
 
     def _create_pod_streams(
         self, find_kubelet: FindKubelet, user: UserInfo, backend: Backend

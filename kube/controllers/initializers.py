@@ -2,7 +2,7 @@
 created.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
@@ -157,11 +157,6 @@ def _create_controller(
         arguments.append(_CONFIG_BUILDERS[name](module, settings))
     controller: ManagedController = getattr(module, maker)(environment, *arguments)
     return controller
-
-
-def controller_modules(names: Iterable[str]) -> list[str]:
-    """Returns the modules of those controllers that are built in."""
-    return [f"kube.controllers.{_CONTROLLERS[name][0]}" for name in names if name in _CONTROLLERS]
 
 
 def is_built_in(name: str) -> bool:

@@ -259,8 +259,7 @@ async def bare_api(
     await api.aclose()
     created = list(api.created.values())
     # Many tests create only the objects of the fixture ``api``.
-    is_trivial = all(isinstance(each, Namespace | ServiceAccount) for each in created)
-    if not is_trivial and "no_round_trip" not in request.keywords:
+    if not all(isinstance(each, Namespace | ServiceAccount) for each in created):
         await _load_into_another_server(created, table, clock)
 
 

@@ -85,7 +85,7 @@ def test_each_value_of_each_option_has_an_expected_outcome():
 
 
 def test_the_blocking_client_declares_each_method_that_makes_a_request():
-    assert METHODS.keys() - vars(BlockingClient).keys() == {"aclose", "from_kubeconfig", "now", "resource"}
+    assert METHODS.keys() - vars(BlockingClient).keys() == {"aclose", "now", "resource"}
 
 
 @pytest.mark.long

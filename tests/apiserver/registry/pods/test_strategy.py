@@ -87,7 +87,6 @@ async def test_a_gated_pod_says_why_it_is_not_scheduled(api):
     assert refused.value.code == 409
 
 
-@pytest.mark.no_round_trip
 async def test_match_label_keys_become_part_of_the_selector(api):
     term = PodAffinityTerm(
         topology_key="zone",
@@ -104,7 +103,6 @@ async def test_match_label_keys_become_part_of_the_selector(api):
     assert found == [("app-version", "In", ("2",)), ("tenant", "NotIn", ("t",))]
 
 
-@pytest.mark.no_round_trip
 async def test_match_label_keys_of_topology_spread_become_part_of_the_selector(api):
     """Deployments have such pods, which all carry the hash of their template."""
     constraint = TopologySpreadConstraint(
@@ -125,7 +123,6 @@ async def test_match_label_keys_of_topology_spread_become_part_of_the_selector(a
 
 
 @pytest.mark.parametrize("keys", [(), ("app",)], ids=["no keys", "keys"])
-@pytest.mark.no_round_trip
 async def test_pods_of_one_template_share_their_spec_in_memory(api, keys):
     term = PodAffinityTerm(topology_key="zone", label_selector=LabelSelector(), match_label_keys=keys)
     affinity = Affinity(pod_affinity=PodAffinity(required_during_scheduling_ignored_during_execution=(term,)))

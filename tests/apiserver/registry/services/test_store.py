@@ -83,7 +83,6 @@ async def test_a_cluster_ip_outside_the_service_cidr_is_rejected(api):
     )
 
 
-@pytest.mark.no_round_trip
 async def test_a_ready_service_cidr_provides_cluster_ips_too(api):
     made = await api.create(
         ServiceCIDR(metadata=ObjectMeta(name="more"), spec=ServiceCIDRSpec(cidrs=("203.0.113.0/24",)))
@@ -190,7 +189,6 @@ async def test_a_service_whose_last_finalizer_goes_with_its_status_leaves_nothin
     assert left.metadata.deletion_timestamp
 
 
-@pytest.mark.no_round_trip
 async def test_an_address_that_a_user_has_reserved_is_given_to_no_service(api):
     async def add(name, cidr, is_ready):
         made = await api.create(
