@@ -47,7 +47,7 @@ class BlockingClient(BlockingProxy):
 '''
 RESULTS = {
     r"Coroutine\[Any, Any, (.*)\]": r"\1",
-    r"Watch\[(.*)\]": r"BlockingStream[WatchEvent[\1]]",
+    r"ClientWatch\[(.*)\]": r"BlockingStream[WatchEvent[\1]]",
     r"AsyncGenerator\[(.*), None\]": r"BlockingStream[\1]",
     r"AsyncIterator\[(.*)\]": r"BlockingContext[\1]",
 }

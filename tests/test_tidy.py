@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 import unicodedata
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
@@ -214,6 +214,11 @@ def test_the_front_doors_import_nothing_heavy(module: str) -> None:
     assert done.stdout.split() == []
 
 
-def test_only_the_public_client_is_named_client() -> None:
-    named = [name for name, text in modules("kube/") if re.search(r"^class Client\b", text, re.MULTILINE)]
-    assert named == ["kube/sdk/client.py"]
+def test_no_two_classes_share_a_name() -> None:
+    """Kubernetes has chosen the names of its API types, and repeats them in each version."""
+    places = defaultdict(list)
+    for path, text in modules("kube/"):
+        if not path.startswith(("kube/api/types/", "kube/apimachinery/meta/v1")):
+            for name in re.findall(r"^class ([A-Z]\w*)", text, re.MULTILINE):
+                places[name].append(path)
+    assert {name: paths for name, paths in places.items() if len(paths) > 1} == {}

@@ -7,7 +7,7 @@ import os
 from .files import patch_files
 from .imports import ImportWatcher
 from .libraries import patch_libraries
-from .node import Node
+from .node import NodeClient
 from .sockets import patch_sockets
 
 TYPE_CHECKING = False
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def install_hook(startup_directory: str) -> None:
     settings = os.environ["KUBE_HOOK"]
     key, hostname, *paths = settings.split("\t")
-    node = Node(key)
+    node = NodeClient(key)
     imports = ImportWatcher()
     patch_sockets(node, hostname)
     patch_files(dict(zip(paths[::2], paths[1::2])), imports)

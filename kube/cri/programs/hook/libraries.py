@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from .imports import ImportWatcher
-    from .node import Node
+    from .node import NodeClient
 
 _UNADAPTED_PACKAGES = {
     "MySQLdb": "mysqlclient",
@@ -32,7 +32,7 @@ _UNADAPTED_PACKAGES = {
 """The packages with their own sockets or resolver, by module."""
 
 
-def patch_libraries(node: Node, imports: ImportWatcher) -> None:
+def patch_libraries(node: NodeClient, imports: ImportWatcher) -> None:
     imports.after_import("asyncio.windows_events", lambda module: _patch_proactor(node, module.IocpProactor))
     imports.after_import("uvloop", lambda module: _patch_uvloop(node, module.Loop))
     imports.after_import("psycopg.conninfo", lambda module: _patch_psycopg(node, module))
@@ -41,12 +41,12 @@ def patch_libraries(node: Node, imports: ImportWatcher) -> None:
         imports.after_import(name, lambda module: node.ask("report", _UNADAPTED_PACKAGES[module.__name__]))
 
 
-def _patch_proactor(node: Node, proactor: Any) -> None:
+def _patch_proactor(node: NodeClient, proactor: Any) -> None:
     connect = proactor.connect
     proactor.connect = lambda self, sock, address: connect(self, sock, translate(node.route, sock, address))
 
 
-def _patch_uvloop(node: Node, loop_class: Any) -> None:
+def _patch_uvloop(node: NodeClient, loop_class: Any) -> None:
     import socket
 
     native = loop_class.__base__
@@ -84,7 +84,7 @@ def _patch_uvloop(node: Node, loop_class: Any) -> None:
         setattr(loop_class, method.__name__, method)
 
 
-def _patch_psycopg(node: Node, conninfo: Any) -> None:
+def _patch_psycopg(node: NodeClient, conninfo: Any) -> None:
     """Psycopg resolves names in Python, and libpq would then look for the cluster IP in the host's network."""
     from inspect import iscoroutinefunction
 
@@ -106,7 +106,7 @@ def _patch_psycopg(node: Node, conninfo: Any) -> None:
     conninfo.conninfo_attempts_async = route_async
 
 
-def _patch_psycopg2(node: Node, psycopg2: Any) -> None:
+def _patch_psycopg2(node: NodeClient, psycopg2: Any) -> None:
     connect = psycopg2._connect  # noqa: SLF001  # the public function has merged its arguments by then
 
     def route_and_connect(dsn: str, *arguments: Any, **options: Any) -> Any:
@@ -116,7 +116,7 @@ def _patch_psycopg2(node: Node, psycopg2: Any) -> None:
     psycopg2._connect = route_and_connect  # noqa: SLF001  # see above
 
 
-def _route_postgres(node: Node, attempts: Any, error_class: type[Exception]) -> list[dict[str, Any]]:
+def _route_postgres(node: NodeClient, attempts: Any, error_class: type[Exception]) -> list[dict[str, Any]]:
     """Leaves out the attempts that the node refuses. If none is left, it raises what retry loops expect."""
     routed = []
     failure = ""
@@ -130,7 +130,7 @@ def _route_postgres(node: Node, attempts: Any, error_class: type[Exception]) -> 
     return routed
 
 
-def _find_postgres_address(node: Node, parameters: dict[str, Any]) -> dict[str, str]:
+def _find_postgres_address(node: NodeClient, parameters: dict[str, Any]) -> dict[str, str]:
     def get(name: str) -> str:
         return str(parameters.get(name) or os.environ.get(f"PG{name.upper()}", ""))
 

@@ -18,7 +18,7 @@ from _socket import (
 )
 from _socket import socket as native_socket
 
-from .node import LOCAL_HOSTS, Node
+from .node import LOCAL_HOSTS, NodeClient
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ _get_family = vars(native_socket)["family"].__get__
 _get_type = vars(native_socket)["type"].__get__
 
 
-def patch_sockets(node: Node, hostname: str) -> None:
+def patch_sockets(node: NodeClient, hostname: str) -> None:
     methods = _build_socket_methods(node)
     resolver = _Resolver(node)
     functions: dict[str, object] = {
@@ -61,7 +61,7 @@ def translate(ask: Callable[[Any, int, bool], tuple[str, int]], sock: Any, addre
     return (host, port, *address[2:])
 
 
-def _route(node: Node, sock: Any, address: Any) -> Any:
+def _route(node: NodeClient, sock: Any, address: Any) -> Any:
     """A client that has bound 0.0.0.0 is on loopback too. To reach another machine, it needs a new socket."""
     target = translate(node.route, sock, address)
     is_translated_tcp = target is not address and _get_type(sock) == SOCK_STREAM
@@ -97,7 +97,7 @@ def _bind(sock: Any, wanted: Any, address: Any) -> None:
         native_socket.bind(sock, ("::ffff:127.255.255.254", address[1]))
 
 
-def _build_socket_methods(node: Node) -> dict[str, object]:
+def _build_socket_methods(node: NodeClient) -> dict[str, object]:
     def connect(sock: Any, address: Any) -> None:
         native_socket.connect(sock, _route(node, sock, address))
 
@@ -121,7 +121,7 @@ def _build_socket_methods(node: Node) -> dict[str, object]:
 
 
 class _Resolver:
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: NodeClient) -> None:
         self._node = node
 
     def getaddrinfo(  # noqa: PLR0917  # the original's signature
