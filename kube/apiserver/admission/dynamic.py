@@ -39,8 +39,8 @@ class AdmissionDependencies(Struct, frozen=True, kw_only=True):
 class _LazyDynamicAdmissionPlugin:
     """An admission plugin whose implementation is imported on first use.
 
-    The implementation is the Dispatcher class in `module`. `plural` is the resource that configures the
-    plugin, such as `validatingwebhookconfigurations`.
+    The implementation is in `module`: `MutatingWebhookDispatcher` for `MutatingAdmissionWebhook`, and so on.
+    `plural` is the resource that configures the plugin, such as `validatingwebhookconfigurations`.
     """
 
     operations = EVERY_OPERATION
@@ -63,7 +63,8 @@ class _LazyDynamicAdmissionPlugin:
 
     @cached_property
     def _dispatcher(self) -> Any:
-        return import_module(self._module).Dispatcher(self._parts)
+        name = f"{self.name.replace('Admission', '')}Dispatcher"
+        return getattr(import_module(self._module), name)(self._parts)
 
 
 class _DynamicMutatingPlugin(_LazyDynamicAdmissionPlugin):

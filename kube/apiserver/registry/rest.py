@@ -5,7 +5,7 @@ A ``ResourceHandlers`` record holds the REST handlers of a resource and its subr
 method for each verb that it serves, and each may raise ApiError. The protocols have upstream's names.
 
 For writes, ``backend.writes`` calls several handler methods in sequence. The handler is usually a
-``store.Store``. It is a ``subresources.ScaleRest`` for scale, and a ``CreateOnlyRestHandler`` for kinds
+``store.RegistryStore``. It is a ``subresources.ScaleRest`` for scale, and a ``CreateOnlyRestHandler`` for kinds
 that are never stored.
 """
 

@@ -202,7 +202,7 @@ class WebhookClient:
             trust = replace(trust, server_name=name)
         tls = await self._contexts.get(trust)
         if self._transport is None:
-            self._transport = self._library.Transport()
+            self._transport = self._library.WebhookTransport()
         sent = (*filter_forwarded_headers(headers), *target.headers, ("Host", host))
         with self._metrics.measure_request(method, host) as attempt:
             send = partial(

@@ -22,7 +22,7 @@ _OUTSIDE_IP: Final = "198.51.100.1"
 
 
 class Peer(NamedTuple):
-    """One end of a connection. Implements ``fault_sides.Host``."""
+    """One end of a connection. Implements ``fault_sides.FaultHost``."""
 
     uid: str
     namespace: str = ""
