@@ -54,6 +54,7 @@ ROWS = []
 WITHOUT_ROW = {
     "users implement it": "Actor.on_failure Actor.on_overflow Actor.on_start Actor.on_stop ManagedController.reconcile",
     "it never waits": "Rule because",
+    "it only creates or closes a client": "BlockingClient.as_user BlockingClient.close BlockingClient.from_kubeconfig",
 }
 
 

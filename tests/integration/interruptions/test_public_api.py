@@ -16,8 +16,9 @@ import pytest
 from kube import ApiError, Cluster
 from kube.actors import ActorStoppedError
 from kube.base.outgoing import connections
+from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.store import StoreError
-from kube.testing import KubeServer, cluster_in_thread
+from kube.testing import BlockingClient, KubeServer, cluster_in_thread
 from tests.counts import LeakError, restoring_counts
 from tests.integration.interruptions.rows import BARE, ROWS, WITHOUT_ROW
 from tests.integration.interruptions.world import Awaited, World, close_repeatedly, open_world
@@ -323,6 +324,10 @@ def test_each_blocking_call_says_why_when_its_server_stops_twice(blocking_world)
 
 
 SERVERS = {
+    # It makes no request, so the address needs no server.
+    "BlockingClient": lambda _: BlockingClient.from_kubeconfig(
+        build_kubeconfig("a", "https://a.invalid", ca=b"")
+    ),
     "KubeServer": lambda _: KubeServer(**BARE),
     "cluster_in_thread": lambda directory: cluster_in_thread(directory / "config", **BARE),
 }
