@@ -1,5 +1,6 @@
 """The API server of a cluster: its keys and options, and its clients in this process."""
 
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
@@ -48,6 +49,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.on_demand import LazyModule
+from kube.base.wire.pem import certificates_to_der
 from kube.client.interface import Transport
 from kube.client.isolation import CopyingTransport
 from kube.client.skipped_renewals import SkippedRenewals
@@ -361,13 +363,16 @@ class ClusterApiServer:
         from kube.client.kubeconfig.kubeconfig import build_kubeconfig  # noqa: PLC0415  # lazy import: most programs need no kubeconfig
 
         pair = self._administrator()
+        given = cast("tuple[bytes, bytes] | None", self._config.serving_certificate)
+        # Clients that ignore tls-server-name get the given certificate. Its issuers may vouch for other servers too.
+        leaf = b"" if given is None else ssl.DER_cert_to_PEM_cert(certificates_to_der(given[0])[0]).encode()
         return build_kubeconfig(
             name,
             url,
-            ca=self.authority.certificate,
+            ca=self.authority.certificate + leaf,
             client_certificate=pair.certificate,
             client_key=pair.key,
-            server_name="" if self._config.serving_certificate is None else OWN_CERTIFICATE_NAME,
+            server_name="" if given is None else OWN_CERTIFICATE_NAME,
         )
 
 

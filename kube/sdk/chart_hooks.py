@@ -8,11 +8,14 @@ from contextlib import suppress
 from itertools import groupby
 from typing import Any, Final
 
+from kube.api.helpers.simulated_exits import HELM_HOOK, HOOK_OF_JOB
 from kube.api.types.core_v1 import ComponentStatus
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.base.logging import USER, get_logger
 from kube.client.typed import TypedClient
 from kube.sdk.client import Client
+from kube.sdk.exports import get_map
 from kube.sdk.manifest_reader import get_hook_order, split_annotation
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 
@@ -57,12 +60,23 @@ async def _run_hooks(client: Client, hooks: Sequence[ManifestItem], apply: Apply
         # Helm deletes every kind first. Any other can be overwritten, which keeps the content of a volume or namespace.
         if is_process(each):
             await _delete(client, [each])
-        await apply([each])
+        await apply([_mark_pods(each) if each.type == _JOB and _is_remote(client) else each])
         if is_process(each):
             has_ended &= await _wait_for_end(client, each)
     if has_ended:
         policies = ((each, split_annotation(each, "helm.sh/hook-delete-policy")) for each in reversed(hooks))
         await _delete(client, (each for each, policy in policies if "hook-succeeded" in policy))
+
+
+def _is_remote(client: Client) -> bool:
+    return hasattr(client.transport, "get_raw")
+
+
+def _mark_pods(job: ManifestItem) -> ManifestItem:
+    """Our own API server does this on admission. Simulated nodes on any other need it too, to end the hook."""
+    hook = get_map(job.tree, "metadata", "annotations")[HELM_HOOK]
+    patch = {"spec": {"template": {"metadata": {"annotations": {HOOK_OF_JOB: hook}}}}}
+    return job._replace(tree=apply_merge_patch(dict(job.tree), patch))
 
 
 async def _wait_for_end(client: Client, hook: ManifestItem) -> bool:
@@ -89,7 +103,7 @@ async def _wait_for_end(client: Client, hook: ManifestItem) -> bool:
 
 async def _has_scheduler(client: Client) -> bool:
     """Only a cluster in this process can tell. A ``Client`` would log that ComponentStatus is deprecated."""
-    if not hasattr(client.transport, "get_raw"):
+    if not _is_remote(client):
         with suppress(ApiError):
             status = await TypedClient(client.transport, resources=client.resources).get(
                 ComponentStatus, "scheduler"

@@ -275,9 +275,10 @@ def test_a_configuration_of_kube_burner_leads_to_the_table_that_translates_it(te
     Path("config.yml").write_bytes(text.encode())
     with pytest.raises(ConfigFileError, match="kube-burner") as caught:
         Plan(Path("config.yml"))
-    document, _, anchor = str(caught.value).split()[-1].partition("#")
-    manual = (Path(__file__).parents[2] / document).read_text(encoding="utf-8")
-    assert f"## {anchor}" in manual.lower().replace("from ", "from-")
+    *_, table, _, page, _ = str(caught.value).replace("manual's", "").split("'")
+    manual = (Path(__file__).parents[2] / "docs/reference/workload-files.md").read_text(encoding="utf-8")
+    assert manual.startswith(f"# {page}\n")
+    assert f"\n## {table}\n" in manual
     Plan(save(obj("ConfigMap", data={"config.yml": text})))
 
 

@@ -53,7 +53,7 @@ class Process:
 def process(fake, monkeypatch):
     started = Process()
     monkeypatch.setattr(servers, "process", started.start)
-    monkeypatch.setattr(servers, "Endpoint", lambda *_: fake.endpoint)
+    monkeypatch.setattr(servers, "ApiEndpoint", lambda *_: fake.endpoint)
     return started
 
 

@@ -77,7 +77,10 @@ def test_nodes_beside_others_are_tainted_on_kubernetes_and_never_replace_them(pl
     client.create(build("Node", "real-1", status={"nodeInfo": {"kubeletVersion": "v1.34.0"}}))
     assert "has a node real-1 already" in refuse(plane, tmp_path, "--nodes=2", "--node-name=real")
     if plane.is_real:
-        assert "real-1 is a real one" in refuse(plane, tmp_path, "--node-name=real-1")
+        client.create(build("Node", "real-2"))
+        for name in ("real-1", "real-2"):
+            assert f"has a node {name} already" in refuse(plane, tmp_path, f"--node-name={name}")
+        client.delete("node/real-2")
     with (
         running_kubelet(plane.path, tmp_path, "--nodes=2"),
         running_kubelet(plane.path, tmp_path, "--nodes=1", "--node-name=free", "--no-taint"),

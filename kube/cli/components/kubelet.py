@@ -154,9 +154,9 @@ async def _protect_real_workloads(
     plane = await ControlPlane.identify(transport)
     with suppress(ApiError):
         node = await client.get(Node, name)
-        if plane.is_real and node.status.node_info.kubelet_version and OWNER not in node.metadata.annotations:
+        if plane.is_real and OWNER not in node.metadata.annotations:
             raise CommandError(
-                f"the node {name} is a real one, whose pods would be simulated: choose another --node-name"
+                f"the cluster has a node {name} already, whose pods would be simulated: choose another --node-name"
             )
     return replace(config, taints=await plane.choose_taints(client, (name,), wanted=taint))
 

@@ -23,6 +23,7 @@ _FIXED_SPECS: Final = {
     _AUTOSCALERS,
     "persistentvolumeclaims",
     "persistentvolumes",
+    "pods",
 }
 """After a change of these specs, putting the old one back does not bring back the pods or the data."""
 _CLAIMS_VOLUMES: Final = ("persistentvolumeclaims", "statefulsets.apps")
@@ -33,6 +34,12 @@ def find_hazard_of_change(old: Item, new: Item) -> str:
         return f"it gives {old} an owner"
     if old.resource in _FIXED_SPECS and (new.tree.get("kind") == "Scale" or new.spec != old.spec):
         return f"it changes the spec of {old}"
+    if old.resource in _ADOPTS.values() and new.metadata.get("labels") != old.metadata.get("labels"):
+        return f"it changes the labels, and so possibly the owner, of {old}"
+    if old.resource == "pods" and new.tree.get("status", {}).get("phase") != old.tree["status"].get("phase"):
+        return f"it changes the phase of {old}"
+    if new.tree.get("immutable") is True and not old.tree.get("immutable"):
+        return f"it freezes {old}"
     if old.resource == "nodes":
         added = (each for each in new.spec.get("taints", ()) if each not in old.spec.get("taints", ()))
         if any(each["effect"] == "NoExecute" for each in added):

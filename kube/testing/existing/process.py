@@ -33,6 +33,7 @@ from kube.testing.existing.recorder import Recorder
 from kube.testing.existing.upstream import Tree, Upstream
 
 LABEL: Final = "kube-actors.dev/disposable"
+_BY_PRODUCTS: Final = ("events", "ipaddresses.networking.k8s.io")
 
 
 class ProxyProcess:
@@ -53,7 +54,7 @@ class ProxyProcess:
         tasks = TaskOwner("writes")
         for each in (self._upstream, self._lister, tasks):
             stack.push_async_callback(each.aclose)
-        self._recorder = Recorder(self._upstream, tasks)
+        self._recorder = Recorder(self._upstream, tasks, self._take_inventory)
         self._noted: set[str] = set()
 
     async def start(self) -> Tree:
@@ -111,7 +112,7 @@ class ProxyProcess:
             if not now.may_contain(each)
         ]
         for item, what in differences:
-            if not item.owners and item.resource != "events" and item.uid not in self._noted:
+            if not item.owners and item.resource not in _BY_PRODUCTS and item.uid not in self._noted:
                 self._noted.add(item.uid)
                 cleanup.notes.append(f"{item} {what}")
         return {"failures": failures, "notes": cleanup.notes}

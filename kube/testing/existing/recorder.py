@@ -1,6 +1,6 @@
 """The proxy through which tests reach the cluster. It records their writes, and refuses those that can't be undone."""
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Final
 
 import msgspec
@@ -11,21 +11,25 @@ from kube.apiserver.http.messages import JSON, HandlerResponse, HttpRequest, Htt
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
 from kube.testing.existing import hazards
-from kube.testing.existing.inventory import Item, ServedResource
+from kube.testing.existing.inventory import Inventory, Item, ServedResource
 from kube.testing.existing.journal import Journal
 from kube.testing.existing.upstream import Upstream, decode_object
 
 _WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
 _STREAMS: Final = ("attach", "exec", "portforward", "proxy")
+_ORPHANING_BY_DEFAULT: Final = ("jobs", "replicationcontrollers")
 
 
 class Recorder:
-    def __init__(self, upstream: Upstream, tasks: TaskOwner) -> None:
+    def __init__(
+        self, upstream: Upstream, tasks: TaskOwner, take_inventory: Callable[[], Awaitable[Inventory]]
+    ) -> None:
         self.journals: list[Journal] = []
         """That of the session, if it has one, and then that of the running test."""
         self.refusals: list[str] = []
         self._upstream = upstream
         self._tasks = tasks
+        self._take_inventory = take_inventory
         self._writes: set[asyncio.Task[HttpResponse]] = set()
 
     async def handle(self, request: HttpRequest) -> HandlerResponse:
@@ -60,14 +64,19 @@ class Recorder:
                     405, "MethodNotAllowed", "no test is running, so nothing would undo this write"
                 )
             if info.verb.startswith("delete") or info.subresource == "eviction":
-                await self._check_deletion(info)
+                await self._prepare_deletion(request, info)
             elif "dryRun" not in request.query and not (info.verb == "create" and info.subresource):
                 return await self._create_or_change(request, info, self.journals[-1])
             return await self._send(request, request.target)
         except ApiError as error:
             return _build_error_response(error)
 
-    async def _check_deletion(self, info: RequestInfo) -> None:
+    async def _prepare_deletion(self, request: HttpRequest, info: RequestInfo) -> None:
+        body = await request.body()
+        # Kubernetes ignores the options in the query if the request has a body.
+        options = decode_object(body) if body else request.query
+        if not info.subresource and list(options.get("dryRun") or ()) == ["All"]:
+            return
         endpoint, path = _locate(info)
         selectors = {"labelSelector": info.label_selector, "fieldSelector": info.field_selector}
         found = await self._upstream.request("GET", path, None, **({} if info.name else selectors))
@@ -75,6 +84,10 @@ class Recorder:
             for tree in (found,) if info.name else found.get("items") or ():
                 if self._is_older(item := Item(endpoint, tree)):
                     raise self._refuse(f"it deletes {item}")
+        if info.resource in _ORPHANING_BY_DEFAULT or b"orphan" in (body + request.target.encode()).lower():
+            now = await self._take_inventory()  # afterwards, nothing shows whose the dependents were
+            for journal in self.journals:
+                journal.select_own(now)
 
     async def _create_or_change(
         self, request: HttpRequest, info: RequestInfo, journal: Journal

@@ -164,13 +164,18 @@ class ExistingCluster:
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
-        self, item: pytest.Item
+        self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         report = yield
         if report.when == "call" or (report.when == "setup" and report.failed):
-            # After a refused request, neither a pass nor a failure says anything about the code under test.
+            # After a refused request, a pass says nothing about the code under test.
             with suppress(pytest.fail.Exception):  # the cleanup reports that
-                if reasons := self._ask("refusals")["reasons"]:
+                reasons = self._ask("refusals")["reasons"]
+                if reasons and report.failed and call.excinfo and not _began_with_refusal(call.excinfo.value):
+                    self._notes.append(
+                        f"{item.nodeid} may have failed because a request was refused: {reasons[0]}"
+                    )
+                elif reasons:
                     report.outcome = "skipped"
                     line = (item.location[1] or 0) + 1
                     report.longrepr = (
@@ -186,6 +191,15 @@ class ExistingCluster:
             terminalreporter.line(f"Tests that passed on {self._proxy['server']}: {self._passed}")
         for note in self._notes:
             terminalreporter.line(note, yellow=True)
+
+
+def _began_with_refusal(error: BaseException) -> bool:
+    """Any other failure may be the test's own finding, even if a refusal followed in a ``finally`` block."""
+    while error.__context__ is not None and not error.__suppress_context__:
+        error = error.__context__
+    return isinstance(error, subprocess.CalledProcessError) or (
+        f"{_FLAG} refuses" in str(error) and not isinstance(error, AssertionError)
+    )
 
 
 def _check_command_line(config: pytest.Config) -> None:

@@ -30,6 +30,7 @@ GATE_TESTS = (
     "api/releases/gate_cases.py",
     "api/releases/test_gates.py",
     "apiserver/endpoints/test_ordinary_clients.py",
+    "apiserver/http/test_http2.py",
     "apiserver/test_gated_settings.py",
     "compatibility/test_server_gates.py",
 )

@@ -142,6 +142,14 @@ async def test_a_client_without_credentials_gets_one_response_for_each_connectio
         await client.wait_until(lambda: client.is_closed)
 
 
+async def test_without_its_feature_gate_an_anonymous_client_keeps_its_connection():
+    gates = {"UnauthenticatedHTTP2DOSMitigation": False}
+    async with start_cluster(feature_gates=gates) as cluster, connect(port_of(cluster)) as client:
+        for _ in range(2):
+            assert (await client.send("GET", MAPS, []).read())[0] in (401, 403)
+        assert client.goaway is None
+
+
 async def test_the_event_of_a_new_namespace_precedes_its_response_on_another_connection():
     async with (
         start_cluster() as cluster,
@@ -351,6 +359,7 @@ async def test_a_given_certificate_serves_its_names_and_the_kubeconfig_still_wor
             assert await client.list("namespaces")
         for name in (*names, "kubernetes.default.svc"):
             ca = pair[0] if name in names else cluster._api.authority.certificate
+            assert ca in cluster.kubeconfig().connection().ca  # curl and kopf ignore tls-server-name
             context = ssl.create_default_context(cadata=ca.decode())
             context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             _, writer = await asyncio.open_connection(

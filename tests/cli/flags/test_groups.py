@@ -22,7 +22,7 @@ def test_the_short_help_is_the_first_screen_of_the_long_one() -> None:
 def test_every_flag_is_in_one_group() -> None:
     text = help_of("--help")
     assert re.findall(r"^(\w.*):$", text, re.MULTILINE) == list(GROUPS)
-    flags = re.findall(r"^  (?:-\w, )?(--[a-z-]+)", text, re.MULTILINE)
+    flags = re.findall(r"^  (?:-\w, )?(--[a-z\d-]+)", text, re.MULTILINE)
     assert sorted(flags) == sorted(["--help", *(each.opts[0] for each in up.params if not each.hidden)])
     assert flags[-3:] == ["--output", "--log-level", "--help"]
     assert text.partition("\nOutput:")[2].count("\n  -") == 3  # a new flag needs a group

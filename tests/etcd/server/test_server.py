@@ -102,7 +102,7 @@ async def test_status_pages_are_served_over_http2(serving: Serving) -> None:
             payload = await reader.readexactly(int.from_bytes(head[:3], "big"))
             if head[3] == frames.DATA:
                 body += payload
-            ended = head[3] == frames.HEADERS and bool(head[4] & frames.END_STREAM)
+            ended = head[3] == frames.DATA and bool(head[4] & frames.END_STREAM)
     writer.close()
     assert body == b"[+]serializable_read ok\nok\n"
 

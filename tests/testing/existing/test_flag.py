@@ -1,5 +1,6 @@
 """``pytest --kube-kubeconfig``. Most tests run on a cluster of this project and on Kubernetes itself."""
 
+import json
 import os
 import re
 import signal
@@ -185,8 +186,10 @@ def test_older_objects_are_restored_and_what_others_do_meanwhile_is_kept(cluster
             held = {"finalizers": ["example.com/ended"], "labels": {"test": "2"}}
             for value in "23":
                 kube_server.client.patch("configmap/old", {"metadata": held, "data": {"changed": value}})
+            kube_server.client.patch("configmap/old", {"metadata": {"labels": {"colleague": "3"}}})
             with BlockingClient.from_kubeconfig(os.environ["COLLEAGUE"]) as colleague:
-                colleague.patch("configmap/old", {"metadata": {"labels": {"colleague": "4"}}})
+                theirs = {"labels": {"colleague": "4"}, "finalizers": ["example.com/ended", "example.com/theirs"]}
+                colleague.patch("configmap/old", {"metadata": theirs})
                 colleague.create(build("Secret", "theirs"))
             kube_server.client.patch("secret/theirs", {"metadata": held})
     """
@@ -195,7 +198,8 @@ def test_older_objects_are_restored_and_what_others_do_meanwhile_is_kept(cluster
     assert "test_change: secrets/theirs in default appeared, and was kept" in output
     old = cluster.client.get("configmap/old")
     assert (old.data, old.metadata.labels) == ({"kept": "1", "changed": "1"}, {"colleague": "4"})
-    assert not old.metadata.finalizers
+    assert "configmaps/old in default keeps metadata.labels.colleague, which someone else" in output
+    assert old.metadata.finalizers == ("example.com/theirs",)
     cluster.client.apply(build("ConfigMap", "old", data={"kept": "1", "changed": "5"}), field_manager="owner")
     assert not cluster.client.get("secret/theirs").metadata.finalizers
     cluster.client.delete("secret/theirs")
@@ -235,6 +239,13 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         def test_own_pods(client):
             client.create(build_workload("Deployment", "web"))
             client.delete(client.wait_for("pods", label_selector="app=web")[0])
+        def test_relabel(client): client.patch("pod/bare", {"metadata": {"labels": {"app": "old"}}})
+        def test_deadline(client): client.patch("pod/bare", {"spec": {"activeDeadlineSeconds": 1}})
+        def test_freeze(client): client.patch("configmap/old", {"immutable": True})
+        def test_dry_run(client): client.delete("configmap/old", dry_run=True)
+        def test_finally(client):
+            try: assert not client.list("pods")
+            finally: client.delete("configmap/old")
         def test_typo(kube_server): kube_server.fautls
     """
     output = run_pytest(tmp_path, source, cluster.flag)
@@ -258,8 +269,35 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
         "test_embedded": "it runs one on its event loop",
         "test_webhook": "it runs webhooks in process",
         "test_own_pods": "PASSED",
+        "test_relabel": "it changes the labels, and so possibly the owner, of pods/bare in default",
+        "test_deadline": "it changes the spec of pods/bare in default",
+        "test_freeze": "it freezes configmaps/old in default",
+        "test_dry_run": "PASSED",
+        "test_finally": "FAILED",
         "test_typo": "FAILED",
     }, output
+
+
+def test_what_a_test_has_orphaned_and_the_hooks_of_its_chart_are_deleted_too(cluster, tmp_path):
+    pod = {"spec": CONTAINERS | {"restartPolicy": "Never"}}
+    hook = {"annotations": {"helm.sh/hook": "pre-install"}}
+    (tmp_path / "chart/templates").mkdir(parents=True)
+    (tmp_path / "chart/Chart.yaml").write_text("{apiVersion: v2, name: chart, version: 1.0.0}")
+    job = build("Job", "migrate", "batch/v1", metadata=hook, spec={"template": pod})
+    (tmp_path / "chart/templates/job.yaml").write_text(json.dumps(job))
+    source = """
+        @pytest.mark.kube_cluster(manifests="chart")
+        def test_job(kube_server):
+            assert kube_server.client.get("job/migrate").status.succeeded == 1
+            kube_server.client.delete("job/migrate")
+            kube_server.client.wait_for_deletion("job/migrate")
+        def test_deployment(kube_server):
+            kube_server.client.wait_for(kube_server.client.create(build_workload("Deployment", "web")))
+            kube_server.client.delete("deployment/web", propagation_policy="Orphan")
+            kube_server.client.wait_for_deletion("deployment/web")
+    """
+    output = run_pytest(tmp_path, source, cluster.flag)
+    assert read_outcomes(output) == {"test_job": "PASSED", "test_deployment": "PASSED"}, output
 
 
 def test_the_objects_of_a_session_fixture_last_and_a_token_keeps_its_identity(cluster, tmp_path):
