@@ -1,5 +1,7 @@
 """Quotas know what the objects of their namespace use."""
 
+import asyncio
+
 import pytest
 from claims import claim
 from msgspec.structs import replace
@@ -30,7 +32,11 @@ from kube.api.types.resource_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.clock import LoopClock
 from kube.controllers.initializers import INITIALIZERS
+from kube.controllers.resourcequota import RECOUNT_DELAY
+from tests.cluster.harness import on_virtual_time
+from tests.work import record_calls
 
 
 def quota(name="quota", scopes=(), **hard):
@@ -182,3 +188,60 @@ async def test_devices_of_claims_are_counted_as_the_extended_resource_of_their_c
     await client.delete(ResourceClaim, "made", namespace="default")
     await client.delete(ResourceClaim, "own", namespace="default")
     await cluster.until(uses("1"))
+
+
+async def get_used_pods(client):
+    return [int(each.status.used["pods"]) for each in (await client.list(ResourceQuota)).items]
+
+
+@on_virtual_time
+async def test_a_burst_of_deletions_is_subtracted_at_once_and_recounted_once():
+    async with Cluster(nodes=0, clock=LoopClock(1.7e9 + 0.5)) as cluster:
+        client = cluster.client
+        for number in range(10):
+            await client.create(pod(f"p{number}"))
+        for name in ("a", "b"):
+            await client.create(quota(name, pods=20))
+        await asyncio.sleep(2 * RECOUNT_DELAY)
+        with record_calls() as calls:
+            for number in range(10):
+                await client.delete(Pod, f"p{number}")
+                await asyncio.sleep(0.01)
+                assert await get_used_pods(client) == [9 - number] * 2
+            await asyncio.sleep(3 * RECOUNT_DELAY)
+        assert calls.count("_recount_usage") == 2
+
+
+@on_virtual_time
+async def test_wrong_usage_is_corrected_although_deletions_never_pause():
+    async with Cluster(nodes=0, clock=LoopClock(1.7e9 + 0.5)) as cluster:
+        client = cluster.client
+        for number in range(10):
+            await client.create(pod(f"p{number}"))
+        await client.create(quota(pods=20))
+        await asyncio.sleep(2 * RECOUNT_DELAY)
+        held = await client.get(ResourceQuota, "quota")
+        await client.update_status(replace(held, status=replace(held.status, used={"pods": "15"})))
+        for number in range(4):
+            await client.delete(Pod, f"p{number}")
+            await asyncio.sleep(0.4 * RECOUNT_DELAY)
+        assert await get_used_pods(client) == [6]
+
+
+@on_virtual_time
+async def test_each_pod_of_a_lost_node_stops_counting_when_its_grace_period_ends():
+    async with Cluster(
+        nodes=1, clock=LoopClock(1.7e9), controllers=("resourcequota", "serviceaccount")
+    ) as cluster:
+        client = cluster.client
+        await client.create(quota(pods=20))
+        await asyncio.sleep(1)
+        for name in ("a", "b"):
+            await client.create(pod(name, node_name="lost"))
+        await asyncio.sleep(2 * RECOUNT_DELAY)
+        await client.delete(Pod, "a", grace_period_seconds=10)
+        await client.delete(Pod, "b", grace_period_seconds=20)
+        # A pod counts until one more grace period after its deletion timestamp.
+        for seconds, used in ((19, 2), (2, 1), (18, 1), (2, 0)):
+            await asyncio.sleep(seconds)
+            assert await get_used_pods(client) == [used]
