@@ -212,8 +212,9 @@ class PodMetricsRest:
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
         selection = options.selection
-        if ctx.namespace and selection.labels:  # as in the query of each autoscaler
-            values = _label_index_values(ctx.namespace, selection.labels)
+        required = [(key, allowed[0]) for key, allowed in selection.labels if len(allowed) == 1]
+        if ctx.namespace and required:  # as in the query of each autoscaler
+            values = _label_index_values(ctx.namespace, required)
             pods = await self._pods.list_by_index(_index_by_label, *values)
         else:
             pods = await self._pods.list(ctx.namespace)

@@ -124,9 +124,9 @@ class SelectorCompiler:
             index=index,
             residual=self._combine_filters(by_label, rest) if index else matches,
             labels=tuple(
-                (term.key, term.values[0])
+                (term.key, term.values)
                 for term in selector.requirements
-                if term.operator in (labels.EQUALS, labels.DOUBLE_EQUALS)
+                if term.operator in (labels.EQUALS, labels.DOUBLE_EQUALS, labels.IN)
             ),
             work=1 + size // _CHARS_PER_FILTER,
         )

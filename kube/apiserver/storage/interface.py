@@ -191,8 +191,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """An indexed condition, such as ("spec.nodeName", "node-1")."""
     residual: Callable[[Any], bool] | None = None
     """Like ``matches``, but without the ``index`` condition."""
-    labels: tuple[tuple[str, str], ...] = ()
-    """Labels that every selected object has. ``matches`` checks them too."""
+    labels: tuple[tuple[str, Sequence[str]], ...] = ()
+    """Label keys that every selected object has, each with its allowed values. ``matches`` checks them too."""
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
     shard: str = ""

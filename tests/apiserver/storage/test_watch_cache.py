@@ -6,18 +6,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.apiserver.registry.selection import SelectorCompiler
 from kube.apiserver.storage.interface import Selection, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import (
     HISTORY_MAX_AGE_SECONDS,
     MAX_HISTORY,
     MAX_HISTORY_BYTES,
     MIN_HISTORY,
+    MIN_OBJECTS_FOR_LABEL_INDEX,
     CacheEvent,
     LazyWatchEventsForChange,
     WatchCache,
 )
+from tests.models import for_each_seed
 
 PREFIX = b"/registry/pods/"
 
@@ -231,3 +235,43 @@ class TestViews:
         assert seen.entry.object.metadata.labels == {"app": "old"}
         assert seen.entry.object.metadata.resource_version == "9"
         assert seen.prev_entry is OLD
+
+
+def compile_labels(namespace, selector):
+    pods = build_builtin_resource_table().get("", "v1", "pods")
+    return SelectorCompiler(pods, pods).compile(namespace, "", selector, "")
+
+
+@for_each_seed
+def test_a_list_by_label_equals_a_scan_while_objects_and_labels_change(rng):
+    selectors = ("app=1", "app=", "app in (1,2,2)", "app in (1,none),tier==2", "app=1,tier!=2", "other=1")
+    selections = [compile_labels(space, each) for space in ("", "a", "a-b", "none") for each in selectors]
+    cache = make_cache()
+
+    def random_entry(revision):
+        labels = {key: rng.choice(["", *"1234567"]) for key in ("app", "tier") if rng.random() < 0.9}
+        name = f"p{rng.randrange(2 * MIN_OBJECTS_FOR_LABEL_INDEX)}"
+        return entry(rng.choice(["a", "a-b"]), name, revision, **labels)
+
+    for _ in range(2):
+        cache.clear()
+        for _ in range(4 * MIN_OBJECTS_FOR_LABEL_INDEX):
+            cache.load_initial_entry(random_entry(1))
+        for revision in range(2, 200):
+            made = random_entry(revision)
+            if rng.random() < 0.3:
+                cache.delete(made.key, revision, 0)
+            else:
+                cache.put(made, 0)
+            selection = rng.choice(selections)
+            scanned = cache.entries(selection.namespace.encode())
+            assert select(cache, selection) == [each for each in scanned if selection.matches(each.object)]
+
+
+@pytest.mark.parametrize("selector", ["all=yes,app=1", "app in (1,none),all=yes"])
+def test_a_list_by_label_reads_only_the_objects_with_its_rarest_label(selector):
+    cache = make_cache()
+    for number in range(200):
+        cache.put(entry("a", f"p{number}", number + 1, app=str(number % 20), all="yes"), 0)
+    found, _ = cache.find_candidate_entries_by_index(compile_labels("a", selector))
+    assert len(found) == 10
