@@ -10,6 +10,7 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
+from kube.api import protobuf
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types import autoscaling_v1, events_v1
 from kube.api.types.autoscaling_v1 import Scale
@@ -25,6 +26,7 @@ from kube.apiserver.endpoints.tables import TableBuilder, parse_include_object, 
 from kube.apiserver.http.messages import parse_query
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
+from tests.work import record_calls
 
 TABLE_OF_RESOURCES = build_builtin_resource_table()
 PODS = TABLE_OF_RESOURCES.get("", "v1", "pods")
@@ -295,6 +297,19 @@ def test_yaml_and_indented_lists_say_the_same(transform, names):
     indented = encoded(listed(*names), ResponseRepresentation("json", transform, pretty=True))
     assert json.loads(indented) == plain
     assert indented.startswith(b'{\n  "kind": ')
+
+
+@pytest.mark.parametrize("version", ["v1", "v1beta1"])
+def test_metadata_in_protobuf_is_encoded_once_for_each_version_of_an_object(version):
+    as_json = ResponseRepresentation(transform="PartialObjectMetadataList", version=version)
+    form, kept = replace(as_json, media="protobuf"), entry("a")
+    for revision in (8, 9):
+        result = ListResult(entries=[kept, entry("b", revision, note=str(revision))], resource_version="9")
+        encoded(result, ResponseRepresentation("protobuf"))
+        with record_calls() as calls:
+            body = encoded(result, form)
+        assert body == protobuf.json_to_protobuf(encoded(result, as_json))
+    assert calls.count("partial_metadata") == 1
 
 
 def test_yaml_of_an_object_has_sorted_keys():
