@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi import gnostic
@@ -105,6 +106,28 @@ def references(tree: Any) -> Iterator[str]:
 
 
 class TestCustomResources:
+    def test_cached_documents_equal_new_ones_while_resources_change(
+        self, table: ResourceTable, openapi: OpenAPIDocumentBuilder
+    ) -> None:
+        gadget = replace(widget(), kind="Gadget", plural="gadgets", list_kind="GadgetList")
+        changes = (
+            lambda: table.add(widget()),
+            lambda: table.add(widget("v2")),
+            lambda: table.add(gadget),
+            lambda: table.add(replace(gadget, namespaced=False)),
+            lambda: table.remove(*widget().gvr),
+            lambda: table.remove(*gadget.gvr),
+            lambda: table.remove(*widget("v2").gvr),
+        )
+        for change in changes:
+            change()
+            fresh = OpenAPIDocumentBuilder(ResourceTable(table), LATEST, texts=lambda: NO_TEXTS)
+            for path in ("apis", "apis/example.com", "apis/example.com/v1", "apis/example.com/v2"):
+                make, expected = openapi.get_v3_document_builder(path), fresh.get_v3_document_builder(path)
+                if make is not None:
+                    make()
+                assert openapi.get_cached_v3_document(path) == (expected and expected())
+
     def test_custom_resources_appear_in_and_disappear_from_the_documents(
         self, table: ResourceTable, openapi: OpenAPIDocumentBuilder
     ) -> None:
