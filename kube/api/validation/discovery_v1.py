@@ -13,7 +13,7 @@ from kube.api.types import discovery_v1
 from kube.api.validation import checks
 from kube.api.validation.rules import KindValidators
 from kube.api.validation_base import metadata
-from kube.api.validation_base.field import Field
+from kube.api.validation_base.field import Field, passes_validation
 from kube.apimachinery import names
 from kube.base.cache import memoize
 
@@ -48,14 +48,23 @@ def validate_endpoint_slice_update(
 
 
 def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Field) -> None:
+    if endpoint.deprecated_topology or not _is_valid_identity(
+        tuple(endpoint.addresses), endpoint.node_name, endpoint.hostname, family
+    ):
+        _validate_identity(endpoint, family, field)
+    if endpoint.hints is not None:
+        _validate_hints(endpoint.hints, field.child("hints"))
+
+
+def _validate_identity(endpoint: discovery_v1.Endpoint, family: str, field: Field) -> None:
+    """Validates the endpoint's addresses, names and topology."""
     at = field.child("addresses")
     if not endpoint.addresses:
         at.required("must contain at least 1 address")
     elif len(endpoint.addresses) > MAX_ADDRESSES:
         at.add_too_many_error(len(endpoint.addresses), MAX_ADDRESSES)
     for address_field, address in at.iter_items(endpoint.addresses):
-        if not _is_valid_address(address, family):
-            _validate_address(address, family, address_field, at)
+        _validate_address(address, family, address_field, at)
     field.check_attributes_if_set(endpoint, node_name=names.name_is_dns_subdomain)
     topology, at = endpoint.deprecated_topology, field.child("deprecatedTopology")
     at.check_max_items(topology, _MAX_TOPOLOGY_LABELS)
@@ -63,18 +72,17 @@ def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Fiel
     if ZONE_LABEL in topology:
         at.key(ZONE_LABEL).internal_error(ValueError("reserved key was not removed in conversion"))
     field.check_attributes_if_set(endpoint, hostname=names.check_dns1123_label)
-    if endpoint.hints is not None:
-        _validate_hints(endpoint.hints, field.child("hints"))
 
 
 @memoize(16384)
-def _is_valid_address(address: str, family: str) -> bool:
-    """Returns whether the address is valid. The result is cached, because every update of an EndpointSlice
-    repeats its addresses.
+def _is_valid_identity(
+    addresses: tuple[str, ...], node_name: str | None, hostname: str | None, family: str
+) -> bool:
+    """The result is cached, because every update of an EndpointSlice repeats its endpoints. It holds for all
+    feature gates, because the default ones are the strictest.
     """
-    field = Field()
-    _validate_address(address, family, field, field)
-    return not field.errors
+    endpoint = discovery_v1.Endpoint(addresses=addresses, node_name=node_name, hostname=hostname)
+    return passes_validation(_validate_identity, endpoint, family)
 
 
 def _validate_address(address: str, family: str, field: Field, addresses: Field) -> None:

@@ -8,9 +8,10 @@ from __future__ import annotations
 from kube.api.types.core_v1 import EndpointAddress, EndpointPort, Endpoints
 from kube.api.validation import checks
 from kube.api.validation.containers import PROTOCOLS
-from kube.api.validation_base.field import Field
+from kube.api.validation_base.field import Field, passes_validation
 from kube.api.validation_base.metadata import validate_object_meta
 from kube.apimachinery import names
+from kube.base.cache import memoize
 
 
 def validate_endpoints(endpoints: Endpoints, field: Field) -> None:
@@ -25,6 +26,20 @@ def validate_endpoints(endpoints: Endpoints, field: Field) -> None:
 
 
 def _validate_address(address: EndpointAddress, field: Field) -> None:
+    if not _is_valid_address(address.ip, address.hostname, address.node_name):
+        _report_address_errors(address, field)
+
+
+@memoize(16384)
+def _is_valid_address(ip: str, hostname: str, node_name: str | None) -> bool:
+    """The result is cached, because every update of Endpoints repeats their addresses. It holds for all
+    feature gates, because the default ones are the strictest.
+    """
+    address = EndpointAddress(ip=ip, hostname=hostname, node_name=node_name)
+    return passes_validation(_report_address_errors, address)
+
+
+def _report_address_errors(address: EndpointAddress, field: Field) -> None:
     field.child("ip").check(address.ip, checks.make_legacy_ip_validator(field))
     field.check_attributes_if_set(
         address, hostname=names.check_dns1123_label, node_name=names.name_is_dns_subdomain

@@ -206,11 +206,11 @@ class Field(Path, frozen=True, gc=False):
     def check_attributes_if_set(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
         """Runs the given check on each attribute that differs from its default."""
         empty = _default_instance(struct.__class__)
-        for (at, value), (attribute, check) in zip(
-            self.iter_attribute_paths_and_values(struct, *checks), checks.items(), strict=True
-        ):
-            if value != getattr(empty, attribute):
-                at.check(value, check)
+        for attribute, check in checks.items():
+            value = getattr(struct, attribute)
+            if value != getattr(empty, attribute) and (found := check(value)):
+                name = _json_names_by_attribute(struct.__class__)[attribute]
+                self.child(name).report_invalid(value, *found)
 
     def check_non_negative_attributes(self, struct: Any, *attributes: str) -> None:
         """Reports each of the given attributes that is negative."""
