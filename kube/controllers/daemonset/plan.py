@@ -3,6 +3,7 @@ podsShouldBeOnNode and rollingUpdate in pkg/controller/daemon, and on KEP-1591 (
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec import Struct, field
@@ -32,7 +33,7 @@ class DaemonSetPlan(Struct):
     ended: list[Pod] = field(default_factory=list)
 
 
-class DaemonSetSnapshot(Struct, frozen=True):
+class DaemonSetSnapshot(Struct, frozen=True, dict=True):
     """A DaemonSet with its nodes and pods, from which the pod changes and the status are computed. ``hash``
     identifies the current revision.
     """
@@ -53,10 +54,13 @@ class DaemonSetSnapshot(Struct, frozen=True):
     def is_pod_available(self, pod: Pod) -> bool:
         return is_pod_available(pod, self.daemon_set.spec.min_ready_seconds, self.now)
 
+    @cached_property
+    def placements(self) -> Mapping[str, tuple[bool, bool]]:
+        """The result of ``node_should_run_daemon_pod``, by node name."""
+        return {name: node_should_run_daemon_pod(self.daemon_set, node) for name, node in self.nodes.items()}
+
     def eligible_node_names(self) -> list[str]:
-        return [
-            name for name, node in self.nodes.items() if node_should_run_daemon_pod(self.daemon_set, node)[0]
-        ]
+        return [name for name, (run, _) in self.placements.items() if run]
 
 
 def sort_oldest_first(pods: Iterable[Pod]) -> list[Pod]:
@@ -86,14 +90,14 @@ def _allows_surge(daemon_set: DaemonSet) -> bool:
 def plan_one_pod_per_node(view: DaemonSetSnapshot) -> DaemonSetPlan:
     """Plans one pod on every eligible node, and the removal of pods from other nodes."""
     plan = DaemonSetPlan()
-    for name, node in view.nodes.items():
-        run, stay = node_should_run_daemon_pod(view.daemon_set, node)
+    surges = _allows_surge(view.daemon_set)
+    for name, (run, stay) in view.placements.items():
         pods = view.pods.get(name, ())
         if run and not pods:
             plan.create.append(name)
         elif stay:
             _plan_excess_pod_deletions(view, pods, plan)
-            if run and _allows_surge(view.daemon_set) and all(map(_is_terminating, pods)):
+            if run and surges and all(map(_is_terminating, pods)):
                 plan.create.append(name)
         else:
             plan.delete.extend(pod for pod in pods if pod.metadata.deletion_timestamp is None)
@@ -136,9 +140,11 @@ def _find_new_and_old_pod(
     """Returns a node's updated pod and outdated pod. Returns None if the node has several updated or several
     outdated pods.
     """
-    live = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
-    new = [pod for pod in live if view.is_pod_up_to_date(pod)]
-    old = [pod for pod in live if not view.is_pod_up_to_date(pod)]
+    new: list[Pod] = []
+    old: list[Pod] = []
+    for pod in pods:
+        if pod.metadata.deletion_timestamp is None:
+            (new if view.is_pod_up_to_date(pod) else old).append(pod)
     if len(new) > 1 or len(old) > 1:
         return None
     return (new[0] if new else None), (old[0] if old else None)
@@ -203,8 +209,7 @@ def _plan_update_with_surge(
             else:
                 surging += 1
             continue
-        node = view.nodes.get(name)
-        stays = node is not None and node_should_run_daemon_pod(view.daemon_set, node)[0]
+        stays, _ = view.placements.get(name, (False, False))
         if view.is_pod_available(old):
             if stays:
                 candidates.append(name)

@@ -4,16 +4,15 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_pod_ready
 from kube.api.types.apps_v1 import DaemonSetStatus
-from kube.controllers.daemonset.placement import node_should_run_daemon_pod
 from kube.controllers.daemonset.plan import DaemonSetSnapshot, sort_oldest_first
 
 
 def calculate_daemon_set_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
     daemon_set = view.daemon_set
     desired = scheduled = misplaced = ready = updated = available = 0
-    for name, node in view.nodes.items():
+    for name, (run, _) in view.placements.items():
         pods = view.pods.get(name, ())
-        if not node_should_run_daemon_pod(daemon_set, node)[0]:
+        if not run:
             misplaced += bool(pods)
             continue
         desired += 1

@@ -15,6 +15,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by, owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.cache import memoize
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.controllers.framework.dependents import OwnerKeyMapper
@@ -37,10 +38,16 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
     API server does not check.
     """
     try:
-        template = msgspec.json.decode(bytes(revision.data))["spec"]["template"]
-        return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
+        return _decode_template_from_patch(bytes(revision.data))
     except (LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError):
         raise InvalidObjectError(f"ControllerRevision {revision.metadata.name} has no pod template") from None
+
+
+@memoize(256)
+def _decode_template_from_patch(patch: bytes) -> PodTemplateSpec:
+    """The result is cached, because each reconcile reads all revisions of its object."""
+    template = msgspec.json.decode(patch)["spec"]["template"]
+    return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
 
 
 def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
