@@ -8,7 +8,13 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.apiserver.comparison import Measured, load
-from benchmarks.apiserver.servers import Kubernetes, add_kubernetes_options, find_etcd, start_etcd
+from benchmarks.apiserver.servers import (
+    Kubernetes,
+    add_kubernetes_options,
+    describe_old_etcd,
+    find_etcd,
+    start_etcd,
+)
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import Parser, Report
 from kube.bench.processes import megabytes, processor_seconds
@@ -154,7 +160,11 @@ def run(report: Report, options: Namespace) -> None:
     sides: list[tuple[int, Kubernetes | None]] = [(0, None)]
     if not options.alone:
         kubernetes = Kubernetes.find(options.kubernetes, options.etcd)
-        report.result.packages |= kubernetes.versions()
+        versions = kubernetes.versions()
+        report.result.packages |= versions
+        if warning := describe_old_etcd(versions[kubernetes.etcd.name]):
+            report.progress(warning)  # before the rounds, which take minutes
+            report.note(warning)
         sides.append((1, kubernetes))
     etcd = None
     if options.on_etcd:

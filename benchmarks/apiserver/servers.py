@@ -1,6 +1,7 @@
 """Starts Kubernetes' own programs on the loopback interface."""
 
 import json
+import re
 import shutil
 import subprocess
 from dataclasses import dataclass
@@ -90,6 +91,19 @@ class Kubernetes:
         )
         cluster.wait("/readyz", Endpoint(f"https://127.0.0.1:{port}", cluster.admin.tls))
         cluster.wait("/api/v1/namespaces/default/serviceaccounts/default")
+
+
+def describe_old_etcd(version: str) -> str | None:
+    """Returns a warning if kube-apiserver distrusts this etcd's progress notifications, which it needs to serve
+    a consistent list from its cache (k8s.io/apiserver/pkg/storage/feature).
+    """
+    number = tuple(map(int, re.findall(r"\d+", version)[:3]))
+    if number >= (3, 5, 13) or (3, 4, 31) <= number < (3, 5):
+        return None
+    return (
+        f"On etcd {version}, Kubernetes can't serve consistent lists from its cache, so the rows of lists are "
+        "unfair to it. Give --etcd with etcd 3.5.13 or later."
+    )
 
 
 def find_etcd(given: Path | None, *folders: Path) -> Path:
