@@ -41,7 +41,6 @@ from kube.kubelet.stats.types import (
 )
 from kube.kubelet.stats.usage import NodeUsage, running_since
 
-S = TypeVar("S", CPUStats, MemoryStats)
 P = TypeVar("P", ContainerStats, PodStats, NodeStats)
 
 
@@ -51,8 +50,8 @@ def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
     """
     node = replace(
         node,
-        cpu=_usage_to_stats_struct(CPUStats, usage.cpu),
-        memory=_usage_to_stats_struct(MemoryStats, usage.memory),
+        cpu=_build_cpu_stats(usage.cpu),
+        memory=_build_memory_stats(usage.memory),
     )
     node = add_swap_and_psi(node, usage.swap, usage.pressure, usage.cpu.timestamp)
     return Summary(node, tuple(build_pod_stats(pod, stats) for pod, stats in usage.pods))
@@ -60,6 +59,8 @@ def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
 
 def add_swap_and_psi(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
     """Adds swap usage and pressure stall information (PSI)."""
+    if swap is None and not pressure:
+        return stats
     time = time_from_unix_seconds(now)
     if swap is not None:
         stats = replace(stats, swap=SwapStats(time, swap.swap_available_bytes, swap.swap_usage_bytes))
@@ -101,9 +102,7 @@ def reduce_to_cpu_and_memory(whole: Summary) -> Summary:
 def build_container_stats(
     name: str, since: Time | None, cpu: CpuUsage | None, memory: MemoryUsage | None
 ) -> ContainerStats:
-    return ContainerStats(
-        name, since, _usage_to_stats_struct(CPUStats, cpu), _usage_to_stats_struct(MemoryStats, memory)
-    )
+    return ContainerStats(name, since, _build_cpu_stats(cpu), _build_memory_stats(memory))
 
 
 def build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
@@ -122,18 +121,36 @@ def build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
             )
             for each in stats.containers
         ),
-        cpu=_usage_to_stats_struct(CPUStats, stats.cpu),
-        memory=_usage_to_stats_struct(MemoryStats, stats.memory),
+        cpu=_build_cpu_stats(stats.cpu),
+        memory=_build_memory_stats(stats.memory),
         network=build_network_stats(stats.network),
         process_stats=None if count is None else ProcessStats(count),
     )
     return add_swap_and_psi(found, stats.swap, stats.pressure, now)
 
 
-def _usage_to_stats_struct(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
+def _build_cpu_stats(usage: CpuUsage | None) -> CPUStats | None:
     if usage is None:
         return None
-    return kind(time_from_unix_seconds(usage.timestamp), **_pick_fields_known_to_struct(kind, usage))
+    return CPUStats(
+        time=time_from_unix_seconds(usage.timestamp),
+        usage_nano_cores=usage.usage_nano_cores,
+        usage_core_nano_seconds=usage.usage_core_nano_seconds,
+    )
+
+
+def _build_memory_stats(usage: MemoryUsage | None) -> MemoryStats | None:
+    if usage is None:
+        return None
+    return MemoryStats(
+        time=time_from_unix_seconds(usage.timestamp),
+        available_bytes=usage.available_bytes,
+        usage_bytes=usage.usage_bytes,
+        working_set_bytes=usage.working_set_bytes,
+        rss_bytes=usage.rss_bytes,
+        page_faults=usage.page_faults,
+        major_page_faults=usage.major_page_faults,
+    )
 
 
 def _pick_fields_known_to_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:

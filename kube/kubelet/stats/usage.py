@@ -148,8 +148,8 @@ class HostUsageCollector(UsageCollector):
 def sum_usage(parts: Iterable[U | None]) -> U | None:
     """The sum of all parts that were measured, or None if no part was measured."""
     found = [each for each in parts if each is not None]
-    if not found:
-        return None
+    if len(found) <= 1:
+        return found[0] if found else None
     sums = {}
     for name in found[0].__struct_fields__:
         values = [value for each in found if (value := getattr(each, name)) is not None]
