@@ -33,7 +33,7 @@ from kube.client.keys import HasMetadata
 from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
-from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config
+from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config, default_node_ip
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
@@ -312,8 +312,8 @@ class ClusterNodes:
         if name in self._nodes:
             raise ValueError(f"the node {name} is running already")
         taken = {node.config.node_ip for node in (*self._nodes.values(), *self._killed.values())}
-        usual = (default_node_config(number, self._config.node_monitor_grace_period) for number in count())
-        return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
+        number = next(each for each in count() if default_node_ip(each) not in taken)
+        return replace(default_node_config(number, self._config.node_monitor_grace_period), node_name=name)
 
     async def kill_node(self, name: str, store: Store) -> None:
         """Powers off a node. Raises KeyError if the node is not running."""
