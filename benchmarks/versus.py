@@ -39,6 +39,7 @@ PHASES = (
     "list",
     "informer",
     "protobuf",
+    "cached",
     "custom",
     "deployment",
 )

@@ -97,6 +97,8 @@ def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measu
         yield from _pods(target, kubeconfig, options)
     if "protobuf" in options.rows:
         yield from _protobuf(_in_new_namespace(target, "protobuf"), max(1, options.pods // 7))
+    if "cached" in options.rows:
+        yield from _cached_reads(_in_new_namespace(target, "cached"), max(1, options.pods * 2 // 7))
     if "custom" in options.rows:
         yield from _custom_resources(target, max(1, options.pods // 14))
     if "deployment" in options.rows:  # last, because its nodes have no kubelets and eventually fail
@@ -178,6 +180,32 @@ def _protobuf(target: Target, count: int) -> Iterator[Measured]:
     wait_until_idle(target)
     sample = whole_list(target, count, PROTOBUF)
     yield _of(f"protobuf: first LIST of {count:,} pods", sample.milliseconds(50), "ms", sample)
+
+
+def _cached_reads(target: Target, count: int) -> Iterator[Measured]:
+    """Repeated reads that both sides answer from memory. With resourceVersion=0, that holds on any etcd."""
+    endpoint, pods = target.endpoint, [target.pod(f"pod-{number}") for number in range(count)]
+    for number, pod in enumerate(pods):
+        pod["metadata"]["labels"]["group"] = str(number // 10)
+    target.send([endpoint.request("POST", target.pods, pod) for pod in pods], 16)
+    cached = f"{target.pods}?resourceVersion=0"
+    reads = {}
+    for work, selector, matching in (("a label", "group%3D0", 10), ("a set of values", "group+in+(0,1)", 20)):
+        path = f"{cached}&labelSelector={selector}"
+        if len(endpoint.call("GET", path)["items"]) != min(matching, count):
+            raise BenchmarkError(f"{path} did not return {min(matching, count)} pods")
+        reads[f"LIST {count:,} pods by {work}"] = [endpoint.request("GET", path)] * (1 + count // 4)
+    metadata = f"{PROTOBUF};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+    request = endpoint.request("GET", cached, content_type=PROTOBUF).replace(
+        PROTOBUF.encode(), metadata.encode()
+    )
+    reads[f"LIST the metadata of {count:,} pods in protobuf"] = [request] * (1 + count // 20)
+    # Both sides serve these groups. The first request builds each document.
+    paths = [f"/openapi/v3/{each}" for each in ("api/v1", "apis/apps/v1", "apis/batch/v1", "apis/policy/v1")]
+    reads["GET OpenAPI v3 documents"] = [endpoint.request("GET", each) for each in paths] * (1 + count // 20)
+    for work, requests in reads.items():
+        target.send(list(dict.fromkeys(requests)), 1)
+        yield _send(target, f"cached: {work}", requests, 1)
 
 
 def _custom_resources(target: Target, count: int) -> Iterator[Measured]:
