@@ -60,10 +60,6 @@ class ProbeManager:
             else _NO_PROBE_RESULTS
         )
 
-    def list_verdicts(self) -> list[tuple[bool, bool]]:
-        """Returns all that a pod's status and actions take from its probes."""
-        return [(each.good, each.on_hold) for probes in self.probes.values() for each in probes.probers]
-
     async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:
         """Runs the probes that are due, and returns the time at which the next probe is due."""
         now, ip = self._node.steady.now(), self._node.pod_ip(status)
