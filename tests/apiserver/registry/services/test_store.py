@@ -370,6 +370,7 @@ async def other(store, table, clock, api):
     await factory.aclose()
 
 
+@pytest.mark.no_decoys
 async def test_servers_of_one_store_allocate_each_value_once(api, other):
     port = ServicePort(port=80, node_port=30003)
     made = await api.create(service("a", port, type="NodePort"))
