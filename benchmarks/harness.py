@@ -11,7 +11,7 @@ from kube.bench import harness
 from kube.bench.errors import BenchmarkError
 from kube.bench.harness import Parser, amount, count, parse
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result, Row
+from kube.bench.reporting.results import Row, RunResult
 
 __all__ = ["BenchmarkError", "Parser", "Report", "amount", "count", "load", "measure", "parse", "timed"]
 
@@ -43,6 +43,6 @@ def load(name: str) -> ModuleType:
         raise
 
 
-def measure(name: str, arguments: list[str]) -> Result:
+def measure(name: str, arguments: list[str]) -> RunResult:
     """Raises BenchmarkError."""
     return harness.measure(name, load(name), arguments)

@@ -10,8 +10,8 @@ from kube.base.exports import lazy_exports
 
 if TYPE_CHECKING:
     from kube.actors.controller_manager import WaitSynced
+    from kube.actors.informer import ActorInformer
     from kube.actors.informer import Handler as InformerHandler
-    from kube.actors.informer import Informer as ActorInformer
     from kube.actors.runtime.introspection import ActorInfo
     from kube.api.resources.record import Resource
     from kube.api.resources.table import ResourceTable
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kube.apimachinery.time import Duration, Time
     from kube.apimachinery.watch import WatchEvent
     from kube.apiserver.authentication.request_header import RequestHeader
-    from kube.apiserver.testbench.rules import Selection as FaultSelection
+    from kube.apiserver.testbench.rules import FaultSelection
     from kube.apiserver.tuning import Tuning
     from kube.base.cause import Cause
     from kube.base.chance import SeededRandom
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from kube.client.kinds import Kind
     from kube.client.kubeconfig.connection import Connection
     from kube.client.typed import PatchBody, Selector, TypedClient
-    from kube.client.watch import Watch as ClientWatch
+    from kube.client.watch import ClientWatch
     from kube.cluster.config import Configuration
     from kube.controllers.framework.interface import Gather, Keys, Listers, ManagedController
     from kube.cri.interface import RuntimeHandler
@@ -54,15 +54,15 @@ if TYPE_CHECKING:
         ControlPlaneLoss,
         DrainImpact,
         ExpectationResult,
+        GapCause,
         Load,
         NodeRow,
         Outage,
+        ScenarioResult,
         StepResult,
         WaitTimes,
         WorkloadResult,
     )
-    from kube.scenarios.result import Cause as GapCause
-    from kube.scenarios.result import Result as ScenarioResult
     from kube.scenarios.run import Progress
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.scheduler.explain import Explanation, NodeExplanation
@@ -71,16 +71,14 @@ if TYPE_CHECKING:
     from kube.shake.core.differences import Difference, DifferenceKey
     from kube.testing.blocking import BlockingContext, BlockingStream
     from kube.testing.thread import BlockingFaults, BlockingRule
-    from kube.why.answer import Answer as WhyAnswer
-    from kube.why.answer import PodAnswer, ReadLog
+    from kube.why.answer import PodAnswer, ReadLog, WhyAnswer
     from kube.why.decision import ResourceShortage, SchedulingDecision
-    from kube.why.evidence import Finding as WhyFinding
-    from kube.why.workloads import PodStatusGroup
-    from kube.why.workloads import Workload as WorkloadAnswer
+    from kube.why.evidence import WhyFinding
+    from kube.why.workloads import PodStatusGroup, WorkloadAnswer
 else:
     _ORIGINS = {
         "ActorInfo": "kube.actors.runtime.introspection",
-        "ActorInformer": "kube.actors.informer:Informer",
+        "ActorInformer": "kube.actors.informer",
         "AutoscalerAtMaximum": "kube.scenarios.result",
         "Availability": "kube.scenarios.result",
         "AvailabilityGap": "kube.scenarios.result",
@@ -91,7 +89,7 @@ else:
         "BlockingRule": "kube.testing.thread",
         "BlockingStream": "kube.testing.blocking",
         "Cause": "kube.base.cause",
-        "ClientWatch": "kube.client.watch:Watch",
+        "ClientWatch": "kube.client.watch",
         "Clock": "kube.base.clock",
         "Configuration": "kube.cluster.config",
         "Connection": "kube.client.kubeconfig.connection",
@@ -105,8 +103,8 @@ else:
         "ExpectationResult": "kube.scenarios.result",
         "Explanation": "kube.scheduler.explain",
         "ExtraMount": "kube.kubelet.config",
-        "FaultSelection": "kube.apiserver.testbench.rules:Selection",
-        "GapCause": "kube.scenarios.result:Cause",
+        "FaultSelection": "kube.apiserver.testbench.rules",
+        "GapCause": "kube.scenarios.result",
         "Gather": "kube.controllers.framework.interface",
         "HasMetadata": "kube.client.keys",
         "IndexFunction": "kube.client.cache.store",
@@ -142,7 +140,7 @@ else:
         "ResourceShortage": "kube.why.decision",
         "ResourceTable": "kube.api.resources.table",
         "RuntimeHandler": "kube.cri.interface",
-        "ScenarioResult": "kube.scenarios.result:Result",
+        "ScenarioResult": "kube.scenarios.result",
         "SchedulerConfiguration": "kube.scheduler.config.load",
         "SchedulingDecision": "kube.why.decision",
         "SeededRandom": "kube.base.chance",
@@ -161,9 +159,9 @@ else:
         "WaitTimes": "kube.scenarios.result",
         "WatchEvent": "kube.apimachinery.watch",
         "WatchPredicate": "kube.sdk.reconciler",
-        "WhyAnswer": "kube.why.answer:Answer",
-        "WhyFinding": "kube.why.evidence:Finding",
-        "WorkloadAnswer": "kube.why.workloads:Workload",
+        "WhyAnswer": "kube.why.answer",
+        "WhyFinding": "kube.why.evidence",
+        "WorkloadAnswer": "kube.why.workloads",
         "WorkloadResult": "kube.scenarios.result",
     }
     __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kube.api import schema
-from kube.api.schema import Field, GoType
+from kube.api.schema import GoType, SchemaField
 
 GENERATED = (
     "meta/v1",
@@ -153,7 +153,7 @@ def annotation(package: str, go_type: GoType) -> str:
     return text
 
 
-def declaration(package: str, name: str, field: Field) -> str:
+def declaration(package: str, name: str, field: SchemaField) -> str:
     """One attribute with its type and the default of its presence class."""
     kind = field.type
     text = annotation(package, kind)

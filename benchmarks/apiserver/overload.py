@@ -14,7 +14,7 @@ from benchmarks.apiserver.stores import add_store_options, kube_up_on_store
 from benchmarks.apiserver.target import Target
 from benchmarks.cluster.limit import readiness
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
-from kube.bench.http.connection import MERGE_PATCH, Connection, Endpoint
+from kube.bench.http.connection import MERGE_PATCH, ApiEndpoint, LoadConnection
 from kube.bench.http.load import Caller, Generator
 from kube.bench.processes import megabytes, require_linux
 from kube.bench.reporting.results import percentile
@@ -68,10 +68,10 @@ def requests_of(load: str, target: Target, pods: int) -> Iterator[bytes]:
             yield request("GET", pod if load == "get" else target.pods)
 
 
-class Heartbeats(Connection):
+class Heartbeats(LoadConnection):
     """A watch of the nodes' Leases."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: ApiEndpoint) -> None:
         super().__init__(endpoint)
         self._times: defaultdict[bytes, list[float]] = defaultdict(list)
         self._rest = b""
@@ -91,7 +91,7 @@ class Heartbeats(Connection):
 class Flood:
     """Sends requests on free connections, and counts the responses by status."""
 
-    def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
+    def __init__(self, generator: Generator, endpoint: ApiEndpoint, connections: int) -> None:
         self._generator, self._connections = generator, connections
         self._free = [Caller(generator, endpoint, self._answered) for _ in range(connections)]
         self.statuses: Counter[int] = Counter()
@@ -117,7 +117,7 @@ class Flood:
             self._generator.wait()
 
 
-def overload(report: Report, load: str, target: Target, admin: Endpoint, options: Namespace) -> None:
+def overload(report: Report, load: str, target: Target, admin: ApiEndpoint, options: Namespace) -> None:
     [pid], requests, ready = target.pids, requests_of(load, target, options.pods), readiness(admin)
     first = target.send(list(islice(requests, 64)), 32)
     capacity = target.send(list(islice(requests, max(64, int(first.rate)))), 32).rate

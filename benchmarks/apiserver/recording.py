@@ -14,7 +14,7 @@ import msgspec
 
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
-from kube.bench.http.connection import JSON, MERGE_PATCH, Connection, Endpoint
+from kube.bench.http.connection import JSON, MERGE_PATCH, ApiEndpoint, LoadConnection
 from kube.bench.http.load import Caller, ClosedLoop, Generator, Sample
 
 QUIET = 0.1
@@ -24,7 +24,7 @@ READ_BYTES = 1 << 20
 ADDED, MODIFIED = b'{"type":"ADDED"', b'{"type":"MODIFIED"'
 
 
-class Recorded(Connection):
+class Recorded(LoadConnection):
     arrival = 0.0
     """The arrival time of the bytes being parsed."""
     missing = 0
@@ -86,7 +86,7 @@ class Recording:
 class Watcher(Recorded):
     """A watch that records the times of its events. ``status`` is set when the server closes it."""
 
-    def __init__(self, endpoint: Endpoint, path: str) -> None:
+    def __init__(self, endpoint: ApiEndpoint, path: str) -> None:
         super().__init__(endpoint)
         self.is_open = False
         self.arrivals: list[float] = []

@@ -9,7 +9,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from benchmarks.harness import BenchmarkError, Parser
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.processes import free_port
 from kube.bench.servers import Programs
 
@@ -89,7 +89,7 @@ class Kubernetes:
         cluster.start(
             self.folder / "kube-scheduler", f"--config={cluster.folder}/scheduler", *cluster.serving(port)
         )
-        cluster.wait("/readyz", Endpoint(f"https://127.0.0.1:{port}", cluster.admin.tls))
+        cluster.wait("/readyz", ApiEndpoint(f"https://127.0.0.1:{port}", cluster.admin.tls))
         cluster.wait("/api/v1/namespaces/default/serviceaccounts/default")
 
 
@@ -127,7 +127,7 @@ def start_etcd(cluster: Programs, program: Path) -> str:
         f"--listen-client-urls=http://{address}",
         f"--advertise-client-urls=http://{address}",
     )
-    cluster.wait("/health", Endpoint(f"http://{address}", None))
+    cluster.wait("/health", ApiEndpoint(f"http://{address}", None))
     return address
 
 

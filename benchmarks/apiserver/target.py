@@ -11,10 +11,10 @@ from typing import Any
 
 from benchmarks.harness import BenchmarkError, Parser, Report, count
 from kube.bench.harness import add_kubeconfig_options, check_cluster_flags
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.load import Sample, closed_loop
 from kube.bench.http.target import RunTarget, generate_run_id, record_server
-from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.cleanup import RunCleanup
 from kube.bench.servers import kube_up, permit_user, programs
 
 NO_SCHEDULER = "kube-bench-none"
@@ -92,7 +92,7 @@ def targets(options: Namespace, report: Report | None = None) -> Callable[[], Ab
     return lambda: temporary_namespace(new_target(endpoint, pod_size=getattr(options, "size", 0)))
 
 
-def new_target(endpoint: Endpoint, pids: tuple[int, ...] = (), pod_size: int = 0) -> Target:
+def new_target(endpoint: ApiEndpoint, pids: tuple[int, ...] = (), pod_size: int = 0) -> Target:
     return Target(endpoint, generate_run_id(), pids, pod_size=pod_size)
 
 
@@ -112,6 +112,6 @@ def _own(options: Namespace, report: Report | None) -> Iterator[Target]:
 
 @contextmanager
 def temporary_namespace(target: Target) -> Iterator[Target]:
-    with Cleanup(target) as cleanup:
+    with RunCleanup(target) as cleanup:
         cleanup.create_namespace({})
         yield target

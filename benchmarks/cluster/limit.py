@@ -9,7 +9,7 @@ from math import inf
 
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError, Parser, Report, amount
-from kube.bench.http.connection import TIMEOUT, Connection, Endpoint
+from kube.bench.http.connection import TIMEOUT, ApiEndpoint, LoadConnection
 from kube.bench.http.load import Generator, OpenLoop, Sample
 from kube.bench.processes import megabytes, processor_seconds, require_linux
 from kube.bench.reporting.results import Row, percentile, with_unit
@@ -48,10 +48,10 @@ def add_options(parser: Parser) -> None:
     )
 
 
-class Running(Connection):
+class Running(LoadConnection):
     """A watch that records in ``times`` when each pod was first seen Running, by pod number."""
 
-    def __init__(self, endpoint: Endpoint, times: dict[int, float]) -> None:
+    def __init__(self, endpoint: ApiEndpoint, times: dict[int, float]) -> None:
         super().__init__(endpoint)
         self._times = times
         self._rest = b""
@@ -83,7 +83,7 @@ class Load:
         self._due: list[float] = []
         """When each pod that has been sent was due."""
 
-    def _watch(self, endpoint: Endpoint) -> None:
+    def _watch(self, endpoint: ApiEndpoint) -> None:
         """An overloaded server ends a watch that falls behind. The next one begins with all running pods."""
         watch = Running(endpoint, self.running)
 
@@ -171,7 +171,7 @@ def follow(report: Report, name: str, load: Load, pid: int) -> None:
         report.timeline(f"{title}, {name}", unit, PERIOD, {key: series[key] for key in keys})
 
 
-def readiness(endpoint: Endpoint) -> dict[str, str]:
+def readiness(endpoint: ApiEndpoint) -> dict[str, str]:
     """Returns when each node's Ready condition last changed."""
     return {
         node["metadata"]["name"]: condition["lastTransitionTime"]

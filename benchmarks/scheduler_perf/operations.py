@@ -18,7 +18,7 @@ from benchmarks.scheduler_perf.placement import faults
 from kube.api.types.core_v1 import Node, NodeSpec, Pod, Taint
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.client.keys import meta_namespace_key
 from kube.client.typed import TypedClient
 
@@ -87,7 +87,7 @@ class Operations:
         await self._creator.namespaces(self._workload.namespaces)
         listed = await self.client.list(Pod)
         options = RequestOptions(resource_version=listed.resource_version)
-        request = Request(verb="watch", resource=self.client.resource(Pod), options=options)
+        request = ApiRequest(verb="watch", resource=self.client.resource(Pod), options=options)
         self._watch = await self.client.transport.watch(request, self._waiting)
 
     async def run(self, profile: Profile | None) -> Result:

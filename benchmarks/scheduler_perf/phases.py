@@ -27,7 +27,7 @@ from kube.api.types.core_v1 import (
 )
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.apimachinery.errors import ApiError
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.client.typed import TypedClient
 
 TIMEOUT: Final = 600.0
@@ -130,7 +130,7 @@ class Phases:
             )
         listed = await client.list(Pod)
         options = RequestOptions(resource_version=listed.resource_version)
-        request = Request(verb="watch", resource=client.resource(Pod), options=options)
+        request = ApiRequest(verb="watch", resource=client.resource(Pod), options=options)
         self._watch = await client.transport.watch(request, self._bound)
         await self._create_before()
 

@@ -17,7 +17,7 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.base.unpatched import asyncio
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.kubeconfig.connection import Connection
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
@@ -62,7 +62,7 @@ class ServiceAccountTransport(HTTPTransport):
         self._registry = metrics
         self._accounts: dict[str, HTTPTransport] = {}
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         name = request.service_account
         if not name:
             return await super().call(request)

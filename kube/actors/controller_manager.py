@@ -8,10 +8,10 @@ from typing import Any, Final, TypeVar
 
 from msgspec import Struct
 
-from kube.actors.controller import AddAfter, ControllerActor, Synced
+from kube.actors.controller import AddAfter, ControllerActor, SourceSynced
 from kube.actors.controller import Message as ControllerMessage
 from kube.actors.host_controller import GuardedController
-from kube.actors.informer import Informer, InformerFactory
+from kube.actors.informer import ActorInformer, InformerFactory
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import ActorStoppedError
@@ -242,7 +242,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
     def _start_controllers_on_demand(self, names: Iterable[str]) -> None:
         """Arranges for each named controller to start when the first object that it handles appears."""
         me = self.context.self_ref
-        waiting: dict[Informer[Any], dict[str, Callable[[Any], bool]]] = {}
+        waiting: dict[ActorInformer[Any], dict[str, Callable[[Any], bool]]] = {}
         for name in names:
             for resource, is_work in ACTIVATION[name].items():
                 if resource in self._client.resources:  # some API versions are disabled by default
@@ -356,7 +356,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             for index, function in watch.indexes.items():
                 informer.add_index(index, function)
             source = f"{name}/{number}"
-            synced = Synced(source)
+            synced = SourceSynced(source)
             if watch.keys is None:
                 informer.add_handler(source, None, on_synced=((ref, synced),))
             else:

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from kube.actors.informer import Informer, ListWatchScope, Tell
+from kube.actors.informer import ActorInformer, ListWatchScope, Tell
 from kube.actors.runtime.actor import Actor
 from kube.client.typed import TypedClient
 
@@ -29,7 +29,7 @@ def start_informer_for_actor(
     passed to ``ListWatchScope``.
     """
     context = actor.context
-    informer: Informer[Any] = Informer(
+    informer: ActorInformer[Any] = ActorInformer(
         context, client.transport, ListWatchScope(client.resource(kind), **selectors)
     )
 

@@ -11,7 +11,7 @@ from kube.actors.runtime.ref import Ref
 from kube.base.unpatched import asyncio
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, PruneCompactedRevisions, Tick, fsync_and_resume_member
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.wal.syncer import InlineIoExecutor, Syncer
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ class StoreMember(Actor[Input]):
         self._syncer = directory.syncers[self._id]
         write = partial(storage.write_snapshot, syncer=directory.snapshot_syncer)
 
-        def start_snapshot_write(snapshot: Snapshot) -> None:
+        def start_snapshot_write(snapshot: RaftSnapshot) -> None:
             self.context.tasks.start(self._run_disk_operation(partial(write, snapshot)), name="snapshot")
 
         storage.set_snapshot_due_callback(start_snapshot_write)

@@ -25,11 +25,11 @@ from kube.etcd.member.reconfiguration import StandaloneStore
 from kube.etcd.member.standalone import MemberClientRequestHandler, create_memory_storage
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.tls import TLSFiles
-from kube.etcd.urls import AddressError, parse_initial_cluster
+from kube.etcd.urls import EtcdAddressError, parse_initial_cluster
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.membership import MemberTable
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.wal.directory import StoreDirectory, open_member_directory, read_store_info
 from kube.store.wal.segment import WalIdentity
@@ -57,7 +57,7 @@ class MemberSettings(NamedTuple):
         """Raises AddressError."""
         name, own = self.name, self.advertised_urls
         if not name or set(name) & set(",="):
-            raise AddressError(
+            raise EtcdAddressError(
                 f"--name {name!r}: a member's name must not be empty or contain a comma or an equals sign"
             )
         members = parse_initial_cluster(self.initial_cluster) if self.initial_cluster else {name: own}
@@ -75,7 +75,7 @@ class RunningMember(NamedTuple):
 class _MemberIdentity(NamedTuple):
     cluster_id: int
     member: int
-    initial: Snapshot
+    initial: RaftSnapshot
     """The Raft snapshot that a new member starts from."""
     stored: bool
     """Whether the identity was read from the data directory."""
@@ -158,7 +158,7 @@ class MemberProcess:
         path = self._settings.data_dir
         stored = read_store_info(path) if path is not None else None
         if stored is not None:
-            return _MemberIdentity(stored.cluster_id, stored.members[0], Snapshot(), stored=True)
+            return _MemberIdentity(stored.cluster_id, stored.members[0], RaftSnapshot(), stored=True)
         cluster = self._settings.parse_initial_cluster()
         if self._settings.joins:
             if path is None:

@@ -8,7 +8,7 @@ import re
 from typing import Final
 
 from kube.api.patch_schema import go_package_and_type_name
-from kube.api.schema import SCALARS, Field, fields_of, parse_go_type, protobuf_fields
+from kube.api.schema import SCALARS, SchemaField, fields_of, parse_go_type, protobuf_fields
 from kube.apimachinery.json.walk import TypeMismatch
 
 _TYPE_NAME_PATTERN: Final = re.compile(r"(?:(\w+)\.)?([A-Za-z]\w*)")
@@ -34,7 +34,7 @@ def _qualified_field_name(package: str, name: str, field: str) -> str:
     return field if _find_field(package, name, field) is not None else f"TypeMeta.{field}"
 
 
-def _find_field(package: str, name: str, field: str) -> Field | None:
+def _find_field(package: str, name: str, field: str) -> SchemaField | None:
     """Looks up a field of a Go API type in ``fields.tsv``. Returns None for ``apiVersion`` and ``kind``,
     which that file omits.
     """

@@ -10,7 +10,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from kube.api.json_schema.facts import ATOMIC
-from kube.api.schema import Field, GoType, fields_of, has_type_meta
+from kube.api.schema import GoType, SchemaField, fields_of, has_type_meta
 from kube.apimachinery.managedfields.schema import (
     BOOLEAN,
     DEDUCED,
@@ -65,12 +65,12 @@ def _struct_schema(package: str, name: str, atomic: bool) -> SchemaNode:
     return SchemaNode(map=MapSchema(build_fields, atomic=atomic))
 
 
-def _field_schema(field: Field) -> SchemaNode:
+def _field_schema(field: SchemaField) -> SchemaNode:
     return _schema_for_go_type(field, field.type, field.type.wrappers, is_outermost=True)
 
 
 def _schema_for_go_type(
-    field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False
+    field: SchemaField, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False
 ) -> SchemaNode:
     """Returns the merge schema of a Go type, which may be a pointer, slice or map type."""
     if not wrappers:
@@ -89,7 +89,7 @@ def _schema_for_go_type(
     )
 
 
-def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) -> SchemaNode:
+def _schema_for_named_type(field: SchemaField, kind: GoType, *, is_outermost: bool) -> SchemaNode:
     if not kind.is_struct:
         if kind.name == "Raw" and field.go_type.rpartition(".")[2].strip("*[]") in _FREE_FORM_JSON_TYPES:
             return DEDUCED
@@ -102,13 +102,13 @@ def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) ->
     return _struct_schema(kind.package, kind.name, atomic)
 
 
-def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
+def _list_map_keys(field: SchemaField, kind: GoType) -> tuple[tuple[str, Any], ...]:
     """Returns (name, default) for each field that identifies the items of a list."""
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
     return tuple((name, _list_map_key_default(declared[name])) for name in field.list_keys)
 
 
-def _list_map_key_default(field: Field) -> Any:
+def _list_map_key_default(field: SchemaField) -> Any:
     if field.default:
         return msgspec.json.decode(field.default)
     # A scalar without ``omitempty`` defaults to its Go zero value.

@@ -6,7 +6,7 @@ Source of the semantics: the ``patchStrategy`` and ``patchMergeKey`` tags, and
 
 from functools import cache
 
-from kube.api.schema import Field, GoType, fields_of, has_type_meta
+from kube.api.schema import GoType, SchemaField, fields_of, has_type_meta
 from kube.apimachinery.patch.errors import UnknownFieldError
 from kube.apimachinery.patch.strategic import UNTYPED, PatchSchema
 from kube.base.on_demand import cached_property
@@ -22,11 +22,11 @@ class GoStructPatchSchema:
         self._name = name
 
     @cached_property
-    def fields(self) -> dict[str, Field]:
+    def fields(self) -> dict[str, SchemaField]:
         """The struct's fields by JSON name. They are loaded lazily, because types can be recursive."""
         return {field.json: field for field in fields_of(self._package, self._name)}
 
-    def _lookup_field(self, json_name: str) -> Field | None:
+    def _lookup_field(self, json_name: str) -> SchemaField | None:
         """Returns the field, or None for kind and apiVersion. Raises UnknownFieldError."""
         field = self.fields.get(json_name)
         if field is None and not (json_name in _TYPE_META and has_type_meta(self._package, self._name)):
@@ -46,7 +46,7 @@ class GoStructPatchSchema:
         return "" if field is None else field.merge_key
 
 
-class MapSchema:
+class MapPatchSchema:
     """The patch schema of a map whose values are all structs of one type. Implements ``strategic.PatchSchema``."""
 
     def __init__(self, item: PatchSchema) -> None:
@@ -72,7 +72,7 @@ def _schema_for_go_type(go_type: GoType) -> PatchSchema:
     if not go_type.is_struct:
         return UNTYPED
     struct = _get_struct_patch_schema(go_type.package, go_type.name)
-    return MapSchema(struct) if "map" in go_type.wrappers else struct
+    return MapPatchSchema(struct) if "map" in go_type.wrappers else struct
 
 
 def go_package_and_type_name(cls: type) -> tuple[str, str]:

@@ -107,7 +107,7 @@ class GoType(Struct, frozen=True):
         return self.package != ""
 
 
-class Field(Struct, frozen=True, kw_only=True):
+class SchemaField(Struct, frozen=True, kw_only=True):
     """One field of an API type. The fields of inlined structs, except ``TypeMeta``, count as fields of the
     outer type.
     """
@@ -215,12 +215,12 @@ def has_type_meta(package: str, name: str) -> bool:
 
 
 @memoize(_CACHE_SIZE, keep=True)
-def fields_of(package: str, name: str) -> tuple[Field, ...]:
+def fields_of(package: str, name: str) -> tuple[SchemaField, ...]:
     """The fields of one type, with inlined structs flattened in place, without kind and apiVersion.
 
     Returns an empty tuple for a type that has no fields, or that ``fields.tsv`` does not declare.
     """
-    fields: list[Field] = []
+    fields: list[SchemaField] = []
     for row in _read_field_rows_for_type(package, name):
         if row[0] != "(inline)":
             fields.append(_parse_field_row(package, row))
@@ -231,7 +231,7 @@ def fields_of(package: str, name: str) -> tuple[Field, ...]:
 
 
 @memoize(_CACHE_SIZE, keep=True)
-def protobuf_fields(package: str, name: str) -> tuple[Field, ...]:
+def protobuf_fields(package: str, name: str) -> tuple[SchemaField, ...]:
     """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty name."""
     return tuple(
         _parse_field_row(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
@@ -240,7 +240,7 @@ def protobuf_fields(package: str, name: str) -> tuple[Field, ...]:
     )
 
 
-def _parse_field_row(package: str, row: list[str]) -> Field:
+def _parse_field_row(package: str, row: list[str]) -> SchemaField:
     json, go_type, presence, proto, proto_kind, patch, list_, default, enum = row
     strategy, _, merge_key = patch.partition(":")
     list_type, _, keys = list_.partition(":")
@@ -249,7 +249,7 @@ def _parse_field_row(package: str, row: list[str]) -> Field:
         list_type, map_type = "", list_.partition("=")[2]
     elif presence == "pointer" and list_type:
         list_type, map_type = "", list_type
-    return Field(
+    return SchemaField(
         json=json,
         go_type=go_type,
         type=parse_go_type(package, go_type),

@@ -48,7 +48,7 @@ _TYPE_DESCRIPTIONS: Final = {
 }
 
 
-class FieldError(ValueError):
+class ConfigFieldError(ValueError):
     """Raised by a Struct's ``__post_init__`` for an invalid value. ``field`` is the field's name in the
     configuration file. If the value is a list or mapping, ``inner`` is the path to the invalid item.
     """
@@ -247,7 +247,7 @@ def _locate_and_describe_error(
             except msgspec.ValidationError as inner:
                 rest, why = _locate_and_describe_error(inner, _field_or_item_type(form, key), value, decode)
                 return (*steps, key, *rest), why
-    if isinstance(cause := error.__cause__, FieldError):
+    if isinstance(cause := error.__cause__, ConfigFieldError):
         return (*steps, *cause.path), cause.why
     if missing := _MISSING_FIELD_ERROR_RE.fullmatch(why):
         return steps, f"{missing[1]} is missing"

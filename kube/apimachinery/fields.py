@@ -36,7 +36,7 @@ class FieldRequirement(msgspec.Struct, frozen=True):
         return f"{self.field}{'=' if self.equal else '!='}{escape_value(self.value)}"
 
 
-class Selector(msgspec.Struct, frozen=True):
+class FieldSelector(msgspec.Struct, frozen=True):
     """A field selector, which matches if all of its requirements do. `str()` returns the canonical form."""
 
     requirements: tuple[FieldRequirement, ...] = ()
@@ -55,11 +55,11 @@ class Selector(msgspec.Struct, frozen=True):
         return ",".join(map(str, self.requirements))
 
 
-EVERYTHING: Final = Selector()
+EVERYTHING: Final = FieldSelector()
 
 
 @memoize(1024)
-def parse_field_selector(text: str) -> Selector:
+def parse_field_selector(text: str) -> FieldSelector:
     """Parses a selector. Terms are sorted, and empty ones are dropped. Raises FieldSelectorError."""
     if len(text) > MAX_LENGTH:
         raise FieldSelectorError(f"invalid selector: may not be more than {MAX_LENGTH} bytes")
@@ -72,7 +72,7 @@ def parse_field_selector(text: str) -> Selector:
             raise FieldSelectorError(f"invalid selector: '{text}'; can't understand '{part}'")
         value = unescape_value(part[match.end() :])
         terms.append(FieldRequirement(part[: match.start()], match[0] != "!=", value))
-    return Selector(tuple(terms)) if terms else EVERYTHING
+    return FieldSelector(tuple(terms)) if terms else EVERYTHING
 
 
 _TERM: Final = re.compile(r"(?:[^,\\]|\\.|\\\Z)+", re.DOTALL)

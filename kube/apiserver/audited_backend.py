@@ -25,7 +25,7 @@ from kube.base.chance import SeededRandom
 from kube.base.unpatched import asyncio
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.http.codec import METHODS, encode_query
-from kube.client.interface import Patch, Request, WatchHandle
+from kube.client.interface import ApiRequest, Patch, WatchHandle
 
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor, AuditRecord
@@ -41,7 +41,9 @@ class AuditedBackend:
         self._auditor = auditor
         self._rng = rng
 
-    async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
+    async def call(
+        self, request: ApiRequest, user: UserInfo, warnings: list[str], manager: str = ""
+    ) -> Result:
         record = self._begin_audit_record(request, user, manager)
         if record is None:
             return await self._backend.call(request, user, warnings, manager)
@@ -52,7 +54,7 @@ class AuditedBackend:
         self._auditor.log_response(record, success_status_code(result), document)
         return result
 
-    async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, user: UserInfo, sink: EventSink) -> WatchHandle:
         record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.watch(request, user, sink)
@@ -63,7 +65,7 @@ class AuditedBackend:
         watch.attach_watch_handle(handle, partial(self._auditor.log_response_complete, record))
         return watch
 
-    async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
+    async def connect(self, request: ApiRequest, user: UserInfo, path: str = "") -> Any:
         record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.connect(request, user, path)
@@ -73,7 +75,7 @@ class AuditedBackend:
         return stream
 
     def _begin_audit_record(
-        self, request: Request, user: UserInfo, manager: str = ""
+        self, request: ApiRequest, user: UserInfo, manager: str = ""
     ) -> "AuditRecord | None":
         agent = f"{manager or field_manager_for_user(user)}/{KUBERNETES_GIT_VERSION}"
         posted = request.verb == "create" and not request.subresource
@@ -109,7 +111,7 @@ class AuditedBackend:
             raise
 
 
-def _record_request_body(record: "AuditRecord", request: Request) -> None:
+def _record_request_body(record: "AuditRecord", request: ApiRequest) -> None:
     body = request.body
     if isinstance(body, Patch):
         record.set_request_patch(body)

@@ -21,7 +21,7 @@ from kube.apiserver.http.messages import (
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS_AGENT, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
-from kube.client.interface import Request, WatchHandle
+from kube.client.interface import ApiRequest, WatchHandle
 from kube.health.refusals import Refusals
 
 T = TypeVar("T")
@@ -45,7 +45,7 @@ class InterceptedCall:
 
     __slots__ = ("agent", "request", "result", "user")
 
-    def __init__(self, request: Request, user: str, agent: str | None) -> None:
+    def __init__(self, request: ApiRequest, user: str, agent: str | None) -> None:
         self.request = request
         self.user = user
         self.agent = agent
@@ -81,7 +81,7 @@ class InterceptedCall:
         )
 
 
-def _changed_stored_state(request: Request, result: Result) -> bool:
+def _changed_stored_state(request: ApiRequest, result: Result) -> bool:
     options = request.options
     if request.verb not in WRITES or options.dry_run or (options.delete and options.delete.dry_run):
         return False
@@ -215,7 +215,7 @@ class InterceptedBackend:
         self._agent = IN_PROCESS_AGENT if is_outside else None
 
     async def call(
-        self, request: Request, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
+        self, request: ApiRequest, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
     ) -> Result:
         call = self._build_intercepted_call(request, user, more)
 
@@ -240,7 +240,7 @@ class InterceptedBackend:
                     call.user, call.agent, result.object.metadata.namespace, rule
                 )
 
-    async def watch(self, request: Request, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
+    async def watch(self, request: ApiRequest, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
         call, watches = self._build_intercepted_call(request, user, more), self._interceptor.watches
         watch = InterceptedWatch(call, sink, watches)
 
@@ -257,12 +257,12 @@ class InterceptedBackend:
 
         return await self._run_with_faults(call, start_watch, watch)
 
-    async def connect(self, request: Request, user: UserInfo, path: str = "", **more: Any) -> Any:
+    async def connect(self, request: ApiRequest, user: UserInfo, path: str = "", **more: Any) -> Any:
         send = partial(self._backend.connect, request, user, path, **more)
         return await self._run_with_faults(self._build_intercepted_call(request, user, more), send, None)
 
     def _build_intercepted_call(
-        self, request: Request, user: UserInfo, more: dict[str, Any]
+        self, request: ApiRequest, user: UserInfo, more: dict[str, Any]
     ) -> InterceptedCall:
         observation = more.get("observation")
         if observation is None:

@@ -24,7 +24,7 @@ from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.storage.interface import StoredEvent
 from kube.base.concurrency.cost import IS_LENGTHY
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS, run_outside_process
-from kube.client.interface import ObjectList, Request, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, WatchHandle, WatchSink
 
 _BINARY_NAME_BY_USER: Final = {
     APISERVER: "kube-apiserver",
@@ -59,7 +59,7 @@ class LocalTransport:
         self._watches: dict[_LocalWatch, None] = {}
         self._closed = False
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if CURRENT_PROCESS.get() is not None:
             return await run_outside_process(self.call(request))
         if IS_LENGTHY.get():
@@ -78,7 +78,7 @@ class LocalTransport:
             result.remaining,
         )
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         if CURRENT_PROCESS.get() is not None:
             return await run_outside_process(self.watch(request, sink))
         watch = _LocalWatch(self._watches, sink)

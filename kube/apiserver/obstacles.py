@@ -10,14 +10,14 @@ from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, i
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
-from kube.client.interface import Request, WatchHandle
-from kube.store.errors import Code, StoreError, TooManyRequestsError
+from kube.client.interface import ApiRequest, WatchHandle
+from kube.store.errors import StoreError, StoreErrorCode, TooManyRequestsError
 
 T = TypeVar("T")
 
-Concerns = Callable[[Request], bool]
+Concerns = Callable[[ApiRequest], bool]
 
-_TRANSIENT_CODES: Final = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
+_TRANSIENT_CODES: Final = (StoreErrorCode.UNAVAILABLE, StoreErrorCode.DEADLINE_EXCEEDED)
 
 
 def is_store_outage(error: Exception) -> bool:
@@ -37,22 +37,24 @@ class FailureTrackingBackend:
     def __init__(self, backend: Backend, unanswered: Callable[[], Sequence[str]]) -> None:
         self.backend = backend
         self._unanswered = unanswered
-        self._open: dict[object, Request] = {}
-        self._failed: dict[str, tuple[Request, str, bool]] = {}
+        self._open: dict[object, ApiRequest] = {}
+        self._failed: dict[str, tuple[ApiRequest, str, bool]] = {}
         """The failed requests, keyed by "verb resource name". Each value is (request, error message, whether
         the store was unavailable).
         """
 
-    async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
+    async def call(
+        self, request: ApiRequest, user: UserInfo, warnings: list[str], manager: str = ""
+    ) -> Result:
         return await self._track_request(request, self.backend.call(request, user, warnings, manager))
 
-    async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, user: UserInfo, sink: EventSink) -> WatchHandle:
         return await self._track_request(request, self.backend.watch(request, user, sink))
 
-    async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
+    async def connect(self, request: ApiRequest, user: UserInfo, path: str = "") -> Any:
         return await self.backend.connect(request, user, path)
 
-    async def _track_request(self, request: Request, response: Awaitable[T]) -> T:
+    async def _track_request(self, request: ApiRequest, response: Awaitable[T]) -> T:
         self._open[response] = request
         try:
             result = await response
@@ -82,7 +84,7 @@ class FailureTrackingBackend:
         return found
 
 
-def _describe_request(request: Request) -> str:
+def _describe_request(request: ApiRequest) -> str:
     name = request.name or getattr(getattr(request.body, "metadata", None), "name", "")
     resource = "/".join(filter(None, (request.resource.plural, request.subresource)))
     return f"{request.verb} {resource} {'/'.join(filter(None, (request.namespace, name)))}".rstrip()

@@ -12,7 +12,7 @@ from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.pki import MASTERS, AutoRenewingKeyPair, CertificateAuthority
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.webhook.in_process import Handlers
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
@@ -38,7 +38,7 @@ _KUBELET_CLIENT: Final = "kube-apiserver-kubelet-client"
 class OutboundClients:
     def __init__(
         self,
-        stores: Mapping[tuple[str, str], Store],
+        stores: Mapping[tuple[str, str], RegistryStore],
         ca: CertificateAuthority,
         find_kubelet: FindKubelet,
         *,

@@ -24,7 +24,7 @@ from kube.apimachinery.time import Time, duration_from_seconds, time_from_unix_s
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, Selection, StoredObjectVersion
 from kube.base.concurrency.checkpoints import checkpoint
@@ -170,18 +170,18 @@ class NodeMetricsRest:
         self._nodes = nodes
         self._reports = reports
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await self._collect_metrics([await self._nodes.get_or_raise_not_found("", ctx.name)], ctx)
         return _to_object_result(found, "nodemetrics", ctx.name)
 
-    async def list(self, ctx: Context, options: ListOptions) -> ListResult:
+    async def list(self, ctx: RequestContext, options: ListOptions) -> ListResult:
         return _to_list_result(
             await self._collect_metrics(
                 _filter_by_selection(await self._nodes.list(), options.selection), ctx
             )
         )
 
-    async def _collect_metrics(self, nodes: Sequence[Node], ctx: Context) -> Sequence[Any]:
+    async def _collect_metrics(self, nodes: Sequence[Node], ctx: RequestContext) -> Sequence[Any]:
         reports = await self._reports.fetch_summaries({node.metadata.name: () for node in nodes})
         found = []
         for node in nodes:
@@ -204,13 +204,13 @@ class PodMetricsRest:
         self._pods = pods
         self._reports = reports
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await self._collect_metrics(
             [await self._pods.get_or_raise_not_found(ctx.namespace, ctx.name)], ctx
         )
         return _to_object_result(found, "podmetrics", f"{ctx.namespace}/{ctx.name}")
 
-    async def list(self, ctx: Context, options: ListOptions) -> ListResult:
+    async def list(self, ctx: RequestContext, options: ListOptions) -> ListResult:
         selection = options.selection
         required = [(key, allowed[0]) for key, allowed in selection.labels if len(allowed) == 1]
         if ctx.namespace and required:  # as in the query of each autoscaler
@@ -220,7 +220,7 @@ class PodMetricsRest:
             pods = await self._pods.list(ctx.namespace)
         return _to_list_result(await self._collect_metrics(_filter_by_selection(pods, selection), ctx))
 
-    async def _collect_metrics(self, pods: Sequence[Pod], ctx: Context) -> Sequence[Any]:
+    async def _collect_metrics(self, pods: Sequence[Pod], ctx: RequestContext) -> Sequence[Any]:
         pods_by_node: dict[str, list[str]] = {}
         for pod in pods:
             if pod.spec.node_name:
@@ -249,7 +249,7 @@ def _index_by_label(pod: Pod) -> list[str]:
     return _label_index_values(pod.metadata.namespace, pod.metadata.labels.items())
 
 
-def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context) -> Any:
+def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: RequestContext) -> Any:
     """Returns the PodMetrics object, or None if any container has no measurement."""
     parts = {each.name: usage_sample_from_stats(each) for each in containers}
     found = {name: part for name, part in parts.items() if part is not None}
@@ -268,7 +268,7 @@ def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context
     )
 
 
-def _metrics_types_module_for_version(ctx: Context) -> Any:
+def _metrics_types_module_for_version(ctx: RequestContext) -> Any:
     """Returns the module with the metrics.k8s.io types of the requested API version. All versions have the
     same fields.
     """

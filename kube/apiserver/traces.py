@@ -15,7 +15,7 @@ from kube.apiserver.http.messages import HandlerResponse
 from kube.apiserver.registry.rest import Result
 from kube.base.cause import Tracer
 from kube.client.http.codec import METHODS
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
 _APISERVER_SERVICE_NAME: Final = "apiserver"
@@ -61,7 +61,9 @@ class TracedBackend:
         self.watch = backend.watch
         self.connect = backend.connect
 
-    async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
+    async def call(
+        self, request: ApiRequest, user: UserInfo, warnings: list[str], manager: str = ""
+    ) -> Result:
         namespace, name = request.namespace and "{:namespace}", request.name and "{:name}"
         path = request.resource.path(namespace, name, request.subresource)
         attributes = {

@@ -17,7 +17,7 @@ from kube.autoscaler import scale_up
 from kube.autoscaler.actuator import DELETION_CANDIDATE, NodeDeletionActuator
 from kube.autoscaler.provider import CloudProvider
 from kube.autoscaler.scale_down import ScaleDownPlanner, is_long_terminating, pods_to_move
-from kube.autoscaler.snapshot import Snapshot
+from kube.autoscaler.snapshot import PlacementSnapshot
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
@@ -75,7 +75,7 @@ class ClusterAutoscaler:
         self._all_groups = groups
         self._options = options = options or AutoscalerOptions()
         listers = environment.listers
-        self._snapshot = Snapshot(listers.lister, environment.rest, **profiles)
+        self._snapshot = PlacementSnapshot(listers.lister, environment.rest, **profiles)
         self._planner = ScaleDownPlanner(
             self._snapshot, listers.lister(PodDisruptionBudget), options.scale_down_utilization_threshold
         )

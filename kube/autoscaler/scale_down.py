@@ -16,7 +16,7 @@ from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.time import to_seconds
 from kube.autoscaler.scale_up import get_resource_amount, pod_age
-from kube.autoscaler.snapshot import Snapshot
+from kube.autoscaler.snapshot import PlacementSnapshot
 from kube.client.cache.lister import Lister
 
 _PREFIX: Final = "cluster-autoscaler.kubernetes.io"
@@ -54,7 +54,7 @@ def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
     return [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not pod.metadata.deletion_timestamp]
 
 
-def compute_node_utilization(snapshot: Snapshot, node: Node, now: float) -> float:
+def compute_node_utilization(snapshot: PlacementSnapshot, node: Node, now: float) -> float:
     """Returns the requested fraction of the node's GPUs or, without GPUs, the larger of the CPU and memory
     fractions.
     """
@@ -96,7 +96,9 @@ def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> s
 
 
 class ScaleDownPlanner:
-    def __init__(self, snapshot: Snapshot, budgets: Lister[PodDisruptionBudget], threshold: float) -> None:
+    def __init__(
+        self, snapshot: PlacementSnapshot, budgets: Lister[PodDisruptionBudget], threshold: float
+    ) -> None:
         self._snapshot = snapshot
         self._budgets = budgets
         self._threshold = threshold

@@ -14,7 +14,7 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import parse_quantity
 from kube.apimachinery.time import duration_nanoseconds, to_seconds
 from kube.autoscaler.provider import build_template_node
-from kube.autoscaler.snapshot import Snapshot, is_expendable_pod
+from kube.autoscaler.snapshot import PlacementSnapshot, is_expendable_pod
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup
 from kube.scheduler.cache.pod_facts import to_scheduler_units
@@ -65,7 +65,7 @@ def get_resource_amount(amounts: Mapping[str, str], resource: str) -> int:
     return to_scheduler_units(resource, parse_quantity(amounts.get(resource, "0")))
 
 
-async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> list[Pod]:
+async def filter_out_schedulable(snapshot: PlacementSnapshot, pods: Iterable[Pod]) -> list[Pod]:
     """Places pods on existing or starting nodes in the snapshot, and returns the pods that did not fit."""
 
     def sort_key(pod: Pod) -> tuple[int, int]:
@@ -75,7 +75,7 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
 
 
 async def estimate_scale_up(
-    snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]
+    snapshot: PlacementSnapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]
 ) -> ScaleUpOption:
     """Bin-packs the pods onto new nodes of the group, largest pod first. ``zones`` holds the group's current
     node count per zone.

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta, Struct, field
 
 from kube.api.readiness import parse_goal
-from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.config_files import ConfigFieldError
 from kube.apimachinery.names import name_is_dns_label
 from kube.base.chance import SeededRandom
 from kube.kubelet.simulated.cluster_script import ClusterScript
@@ -34,14 +34,14 @@ class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         for problem in name_is_dns_label(self.name):
-            raise FieldError("name", problem)
+            raise ConfigFieldError("name", problem)
         if self.until and not self.watch:
-            raise FieldError("until", "it can't be checked with watch: false")
+            raise ConfigFieldError("until", "it can't be checked with watch: false")
         if self.until:
             try:
                 parse_goal(self.until)
             except ValueError as error:
-                raise FieldError("until", str(error)) from None
+                raise ConfigFieldError("until", str(error)) from None
 
 
 class Readers(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -94,27 +94,27 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if not self.has_load:
             for name in ("rate", "arrivals", "connections", "watchers", "faults"):
                 if getattr(self, name):
-                    raise FieldError(name, f"{self.action} sends no load")
+                    raise ConfigFieldError(name, f"{self.action} sends no load")
             if self.readers != Readers():
-                raise FieldError("readers", f"{self.action} sends no load")
+                raise ConfigFieldError("readers", f"{self.action} sends no load")
         if bool(self.scale) != (self.replicas is not None):
-            raise FieldError("replicas", "scale and replicas are given together")
+            raise ConfigFieldError("replicas", "scale and replicas are given together")
         if bool(self.patch) != bool(self.body):
-            raise FieldError("with", "patch names the workload and with holds the patch, so give both")
+            raise ConfigFieldError("with", "patch names the workload and with holds the patch, so give both")
         for name in ("type", "subresource"):
             if getattr(self, name) and not self.patch:
-                raise FieldError(name, "only a step with patch has this field")
+                raise ConfigFieldError(name, "only a step with patch has this field")
         if isinstance(self.count, str) and not re.fullmatch(r"[1-9][0-9]{0,8} ?%", self.count):
-            raise FieldError("count", "a number such as 100, or a share such as 20%, is expected")
+            raise ConfigFieldError("count", "a number such as 100, or a share such as 20%, is expected")
         if self.rate and self.arrivals:
-            raise FieldError("rate", "give either rate or arrivals")
+            raise ConfigFieldError("rate", "give either rate or arrivals")
         if self.arrivals and self.arrivals.trace:
-            raise FieldError("arrivals", "only scenarios read traces: use poisson or burst", "trace")
+            raise ConfigFieldError("arrivals", "only scenarios read traces: use poisson or burst", "trace")
         if self.duration is not None and not self.idle and (self.count or not self.is_paced):
-            raise FieldError("duration", "it needs rate or arrivals, and replaces count")
+            raise ConfigFieldError("duration", "it needs rate or arrivals, and replaces count")
         for name in ("duration", "timeout"):
             if getattr(self, name) == 0:
-                raise FieldError(name, "it must be longer than 0 s")
+                raise ConfigFieldError(name, "it must be longer than 0 s")
 
     @property
     def action(self) -> str:

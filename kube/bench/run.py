@@ -23,7 +23,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.shell import split_command
 from kube.bench import rows, search
 from kube.bench.errors import BenchmarkError, NotReadyError
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator
 from kube.bench.http.target import NAMESPACES, build_target, record_server
@@ -33,12 +33,12 @@ from kube.bench.inputs.nodes import MOST_NODES, choose_node_groups, describe_nod
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.inputs.stand_ins import add_stand_ins
-from kube.bench.inputs.unmatched_rules import UnmatchedRules
+from kube.bench.inputs.unmatched_rules import UnmatchedWorkloadRules
 from kube.bench.processes import HAS_PROC, megabytes
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Check, Result, Search, Trial
+from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Check, RateTrial, RunResult, Search
 from kube.bench.running.admission import AdmissionCheck
-from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.cleanup import RunCleanup
 from kube.bench.running.discovery import Discovery
 from kube.bench.running.explanation import explain
 from kube.bench.running.guard import Guard, Harms
@@ -161,7 +161,7 @@ def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> None:
     prefix = f"{plan.searched_step}: "
     threshold = plan.thresholds[0]
     found = Search(threshold, [])
-    outcomes: list[tuple[Plan, Result]] = []
+    outcomes: list[tuple[Plan, RunResult]] = []
     trials = search.choose_trials(threshold.limit / 1e3)
     rate, seconds = next(trials)
     while True:
@@ -203,7 +203,7 @@ def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> None:
     _add_limit(report, passed, failed)
 
 
-def _add_limit(report: Report, passed: Trial | None, failed: Trial) -> None:
+def _add_limit(report: Report, passed: RateTrial | None, failed: RateTrial) -> None:
     result = report.result
     result.facts["Limit"] = search.describe_limit(passed, failed)
     for row in result.rows:
@@ -259,7 +259,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
             if plan.command:
                 chosen = _select_context(config, context, target.namespace)
                 operator = stack.enter_context(open_operator(plan.command, chosen, report))
-            cleanup = stack.enter_context(Cleanup(target, report.progress))
+            cleanup = stack.enter_context(RunCleanup(target, report.progress))
             if operator:
                 stack.callback(operator.revive)
             stack.enter_context(_explaining(report, plan, path, context))
@@ -318,7 +318,7 @@ def _run_on_own_cluster(
                 "bench", cluster.admin.url, ca=ca, token=token, user=USER, namespace=target.namespace
             )
             operator = stack.enter_context(open_operator(plan.command, config, report))
-        cleanup = Cleanup(target, report.progress)
+        cleanup = RunCleanup(target, report.progress)
         if options.up:  # options such as --data-dir make the objects outlast the process
             stack.enter_context(cleanup)
             if operator:
@@ -368,7 +368,7 @@ def _invalidate(report: Report, why: str) -> None:
     report.result.distributions.clear()
 
 
-def _describe_nodes(report: Report, endpoint: Endpoint) -> bool:
+def _describe_nodes(report: Report, endpoint: ApiEndpoint) -> bool:
     """Returns whether no node is real."""
     listed = endpoint.call("GET", "/api/v1/nodes?resourceVersion=0", allowed=403)
     if listed is None:
@@ -477,7 +477,7 @@ def run_steps(
         report.note(note)
     timelines = []
     costs = []
-    unmatched = UnmatchedRules(plan.file)
+    unmatched = UnmatchedWorkloadRules(plan.file)
     pids = prepared.target.pids
     with Generator(pids) as generator:
         running = Run(generator, prepared, show_progress)
@@ -523,7 +523,7 @@ def _drop_overruled_checks(plan: Plan, step: str, measurement: rows.Measurement)
             measurement.guarantees.pop(name, None)
 
 
-def _match_rules(unmatched: UnmatchedRules, admin: Endpoint | None) -> None:
+def _match_rules(unmatched: UnmatchedWorkloadRules, admin: ApiEndpoint | None) -> None:
     """The rules apply only to the command's own cluster, which alone has an ``admin``."""
     if admin is None:
         unmatched.rules.clear()

@@ -12,7 +12,7 @@ from collections.abc import Generator, Sequence
 from math import sqrt
 
 from kube.bench.http.load import BUSY
-from kube.bench.reporting.results import Trial, figure, percentile
+from kube.bench.reporting.results import RateTrial, figure, percentile
 from kube.bench.rows import WATCH_LAG, Measurement
 
 FIRST_RATE = 10.0
@@ -36,7 +36,9 @@ def choose_duration(limit: float) -> float:
     return min(max(5 * limit, LEAST_SECONDS), MOST_SECONDS)
 
 
-def choose_trials(limit: float) -> Generator[tuple[float, float], Trial, tuple[Trial | None, Trial]]:
+def choose_trials(
+    limit: float,
+) -> Generator[tuple[float, float], RateTrial, tuple[RateTrial | None, RateTrial]]:
     """Yields a rate and a duration, and is sent the outcome. ``limit`` is the threshold in seconds.
 
     Returns the best trial that passed, and the one above it that failed.
@@ -46,8 +48,8 @@ def choose_trials(limit: float) -> Generator[tuple[float, float], Trial, tuple[T
     while not (trial := (yield rate, seconds / RAMP)).failure:
         rate *= RAMP
     rate = min(0.95 * trial.throughput, rate)
-    passed: Trial | None = None
-    failed: Trial | None = None
+    passed: RateTrial | None = None
+    failed: RateTrial | None = None
     factor = PRECISION
     while True:
         trial = yield max(float(f"{rate:.3g}"), LEAST_RATE), seconds
@@ -67,7 +69,7 @@ def choose_trials(limit: float) -> Generator[tuple[float, float], Trial, tuple[T
             factor = min(factor**2, RAMP)
 
 
-def _choose_rate_between(passed: Trial, failed: Trial) -> float:
+def _choose_rate_between(passed: RateTrial, failed: RateTrial) -> float:
     if failed.rate <= 1.01 * PRECISION * passed.rate:  # rates are rounded
         return failed.rate
     if passed.rate / PRECISION < failed.throughput < failed.rate / PRECISION:  # it shows the capacity
@@ -87,7 +89,7 @@ def measure_growth(due: Sequence[float], times: Sequence[float]) -> float:
 
 def judge_trial(
     rate: float, seconds: float, latency: float, measurement: Measurement, *, is_met: bool
-) -> Trial:
+) -> RateTrial:
     """``latency`` is the value of the threshold's row, in milliseconds."""
     ended = sorted(measurement.ended)
     cut = len(ended) // 10  # the first and the last copies would add their latency to the divisor
@@ -95,7 +97,7 @@ def judge_trial(
     throughput = (len(ended) - 1 - 2 * cut) / span if span else rate
     times = [end - due for due, end in zip(measurement.due, measurement.ended, strict=True)]
     has_backlog = measure_growth(measurement.due, times) > MOST_GROWTH
-    trial = Trial(rate, seconds, latency, throughput)
+    trial = RateTrial(rate, seconds, latency, throughput)
     if has_backlog or not is_met:
         trial.failure = "a backlog grows" if is_met else "too slow"
         # A backlog delays the median copy, whereas a pause of the machine reaches only the tail.
@@ -133,7 +135,7 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
     return OPERATOR, answered, False
 
 
-def describe_limit(passed: Trial | None, failed: Trial) -> str:
+def describe_limit(passed: RateTrial | None, failed: RateTrial) -> str:
     cause = f"At {failed.rate:g}/s, {failed.bottleneck} was the bottleneck: {failed.evidence}"
     if passed is None:
         return f"none. {cause}"

@@ -18,7 +18,7 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.bench.errors import BenchmarkError
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.target import NAMESPACES
 from kube.bench.processes import HAS_PROC, KUBE, SERVER_PYTHON, directory, process, reserve_port
 
@@ -56,7 +56,7 @@ class Programs:
         self.tokens = self.folder / "tokens.csv"
         self.tokens.write_text(f"{admin},admin,1,system:masters\n{user},bench,2\n")
         unverified = ssl._create_unverified_context()  # noqa: S323, SLF001  # `kube up` creates its CA at startup
-        self.admin = Endpoint(
+        self.admin = ApiEndpoint(
             f"https://127.0.0.1:{self.port}", unverified, (("Authorization", f"Bearer {admin}"),)
         )
         self.user = replace(self.admin, headers=(("Authorization", f"Bearer {user}"),))
@@ -85,7 +85,7 @@ class Programs:
         log = self.folder / f"{len(self.started)}.log"
         self.started.append(self.stack.enter_context(process(command, log)))
 
-    def wait(self, path: str, endpoint: Endpoint | None = None) -> None:
+    def wait(self, path: str, endpoint: ApiEndpoint | None = None) -> None:
         """Wait until a GET succeeds. Raises BenchmarkError with the log of the program that failed."""
         end = time.perf_counter() + START_SECONDS
         while True:

@@ -11,7 +11,7 @@ import msgspec
 
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import stop_with_parent
-from kube.bench.reporting.results import Result
+from kube.bench.reporting.results import RunResult
 
 STOP_SIGNALS = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
 
@@ -31,7 +31,7 @@ def _handle_stop_requests() -> None:
     stop_with_parent(is_stopping=lambda: last > -inf)
 
 
-def run_worker(measure: Callable[[str, list[str]], Result]) -> None:
+def run_worker(measure: Callable[[str, list[str]], RunResult]) -> None:
     _handle_stop_requests()
     try:
         result = measure(sys.argv[2], sys.argv[3:])

@@ -115,7 +115,7 @@ class Checker:
             self.report_error(node, f"type '{target}' does not support field selection")
         return optional_of(found) if optional else found
 
-    def check_call(self, node: syntax.Call) -> Type:
+    def check_call(self, node: syntax.FunctionCall) -> Type:
         if node.function == "_?._":
             node.overloads = list(self.functions.get(node.function, ()))
             operand, field = node.arguments
@@ -136,7 +136,7 @@ class Checker:
         self.check(node.target)
         return self.resolve_overloads(node, node.function)
 
-    def resolve_overloads(self, node: syntax.Call, name: str) -> Type:
+    def resolve_overloads(self, node: syntax.FunctionCall, name: str) -> Type:
         """Choose the matching overloads. If they return different types, the type of the call is `dyn`."""
         overloads = self.functions.get(name)
         if overloads is None:
@@ -181,7 +181,7 @@ class Checker:
             substitute_type_parameters(fresh, argument) for argument in overload.arguments
         ), substitute_type_parameters(fresh, overload.result)
 
-    def check_logical_operator(self, node: syntax.Call) -> Type:
+    def check_logical_operator(self, node: syntax.FunctionCall) -> Type:
         result = BOOL
         for argument in node.arguments:
             if not self.is_assignable(argument.type, BOOL):
@@ -301,7 +301,7 @@ def _are_obviously_incompatible(given: Sequence[Type], wanted: Sequence[Type]) -
 
 _WILDCARD_KINDS: Final = (Kind.DYN, Kind.ERROR, Kind.NULL, Kind.PARAMETER)
 _CHECKERS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., Type]]] = {
-    syntax.Call: Checker.check_call,
+    syntax.FunctionCall: Checker.check_call,
     syntax.Comprehension: Checker.check_comprehension,
     syntax.Identifier: Checker.check_identifier,
     syntax.ListLiteral: Checker.check_list_literal,

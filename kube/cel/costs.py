@@ -137,7 +137,7 @@ class CostEstimator:
             return {first: key, second: value}
         return {first: value if is_list else key}
 
-    def call_cost(self, node: syntax.Call) -> EstimateRange:
+    def call_cost(self, node: syntax.FunctionCall) -> EstimateRange:
         if node.function == "dyn":
             cost = self.estimate_cost(node.arguments[0]).plus(ONE)
             self._copy_size_info(node.arguments[0], node)
@@ -173,7 +173,7 @@ class CostEstimator:
             self._merge_container_element_sizes(node, *operands)
         return _sum_ranges([target, total, *costs])
 
-    def _conditional_cost(self, node: syntax.Call, costs: list[EstimateRange]) -> EstimateRange:
+    def _conditional_cost(self, node: syntax.FunctionCall, costs: list[EstimateRange]) -> EstimateRange:
         _, then, otherwise = node.arguments
         self._sizes[node] = self.estimate_size(then).union(self.estimate_size(otherwise))
         self._merge_container_element_sizes(node, then, otherwise)
@@ -269,7 +269,7 @@ def _is_scalar(declared: Type) -> bool:
 
 
 _ESTIMATORS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., EstimateRange]]] = {
-    syntax.Call: CostEstimator.call_cost,
+    syntax.FunctionCall: CostEstimator.call_cost,
     syntax.Comprehension: CostEstimator.comprehension_cost,
     syntax.Identifier: CostEstimator.identifier_cost,
     syntax.ListLiteral: CostEstimator.list_literal_cost,

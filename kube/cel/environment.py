@@ -111,7 +111,7 @@ class Program:
         return value, budget - frame[0]
 
 
-class Environment:
+class CelEnvironment:
     """The variables, types and functions that are available to expressions."""
 
     def __init__(
@@ -131,8 +131,8 @@ class Environment:
         self.types = standard.TYPES | dict(types or {})
         self._constants = _TYPE_NAMES | _type_name_constants(types or {})
 
-    def extend(self, variables: Mapping[str, Type]) -> "Environment":
-        extended = Environment(self.variables | dict(variables), self.types, binds=self._binds)
+    def extend(self, variables: Mapping[str, Type]) -> "CelEnvironment":
+        extended = CelEnvironment(self.variables | dict(variables), self.types, binds=self._binds)
         extended._functions = self._functions
         return extended
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.cel.errors import EvaluationError
-from kube.cel.values import Duration, Timestamp
+from kube.cel.values import DurationValue, Timestamp
 
 _SECOND: Final = 10**9
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -27,10 +27,10 @@ def make_range_checked_timestamp(nanoseconds: int, offset: int = 0) -> Timestamp
     return Timestamp(nanoseconds, offset)
 
 
-def checked_duration(nanoseconds: int) -> Duration:
+def checked_duration(nanoseconds: int) -> DurationValue:
     if not -(1 << 63) <= nanoseconds < 1 << 63:
         raise EvaluationError("duration overflow")
-    return Duration(nanoseconds)
+    return DurationValue(nanoseconds)
 
 
 def parse_timestamp(text: str) -> Timestamp | None:
@@ -53,10 +53,10 @@ def parse_timestamp(text: str) -> Timestamp | None:
     return make_range_checked_timestamp(seconds * _SECOND + int((fraction or "0")[:9].ljust(9, "0")), offset)
 
 
-def parse_duration(text: str) -> Duration | None:
+def parse_duration(text: str) -> DurationValue | None:
     """Parses a duration string such as `1h30m`. Returns None if it is invalid."""
     try:
-        return Duration(duration_nanoseconds(text))
+        return DurationValue(duration_nanoseconds(text))
     except TimeError:
         return None
 
@@ -112,10 +112,10 @@ def get_milliseconds(moment: Timestamp, zone: str = "UTC") -> int:
     return moment.nanoseconds % _SECOND // 1_000_000
 
 
-def build_duration_getter(unit: int) -> Callable[[Duration], int]:
+def build_duration_getter(unit: int) -> Callable[[DurationValue], int]:
     """Builds a function that converts a duration to whole units, rounding towards zero."""
 
-    def to_whole_units(span: Duration) -> int:
+    def to_whole_units(span: DurationValue) -> int:
         return span // unit if span >= 0 else -(-span // unit)
 
     return to_whole_units

@@ -34,7 +34,7 @@ _DISPLAY = {
 }
 
 
-class Field(NamedTuple):
+class CelField(NamedTuple):
     """A field of an object type."""
 
     type: "Type"
@@ -59,7 +59,7 @@ class Type:
         name: str,
         parameters: tuple["Type", ...] = (),
         *,
-        fields: Mapping[str, Field] | None = None,
+        fields: Mapping[str, CelField] | None = None,
         convert: Callable[[Any], Any] | None = None,
         max_elements: int | None = None,
         min_size: int = 0,

@@ -13,7 +13,7 @@ from kube.cel.library.formatting import (
     unsupported_type_error,
 )
 from kube.cel.patterns import compile_pattern
-from kube.cel.syntax.tree import Call, ListLiteral, Literal, MapLiteral, Node, child_nodes
+from kube.cel.syntax.tree import FunctionCall, ListLiteral, Literal, MapLiteral, Node, child_nodes
 from kube.cel.types import Kind, Type
 
 
@@ -23,7 +23,7 @@ def validate_literals(tree: Node) -> list[CompileIssue]:
 
 def _find_invalid_arguments(node: Node) -> Iterator[CompileIssue]:
     """Finds invalid literal arguments, such as in `duration('x')`."""
-    if isinstance(node, Call) and node.arguments:
+    if isinstance(node, FunctionCall) and node.arguments:
         if node.function == "format":
             yield from _validate_format_call(node)
         elif (check := _CHECKS.get(node.function)) and isinstance(argument := node.arguments[0], Literal):
@@ -35,11 +35,11 @@ def _find_invalid_arguments(node: Node) -> Iterator[CompileIssue]:
         yield from _find_invalid_arguments(part)
 
 
-def _raise_if_literal_not_convertible(node: Call, value: object) -> None:
+def _raise_if_literal_not_convertible(node: FunctionCall, value: object) -> None:
     node.overloads[0].implementation(value)
 
 
-_CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
+_CHECKS: Final[dict[str, Callable[[FunctionCall, str], object]]] = {
     "duration": _raise_if_literal_not_convertible,
     "matches": lambda _, pattern: compile_pattern(pattern),
     "timestamp": _raise_if_literal_not_convertible,
@@ -48,7 +48,7 @@ _CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
 
 def _find_mixed_type_collections(node: Node) -> Iterator[CompileIssue]:
     """Finds list and map literals with mixed element types, which are allowed only in `format` arguments."""
-    if isinstance(node, Call) and node.function == "format":
+    if isinstance(node, FunctionCall) and node.function == "format":
         return
     if isinstance(node, ListLiteral):
         yield from _find_type_mismatches(
@@ -86,7 +86,7 @@ class _InvalidFormatArgument(Exception):  # noqa: N818 - carries an issue and is
         self.issue = CompileIssue(node.position, str(reason))
 
 
-def _validate_format_call(node: Call) -> Iterator[CompileIssue]:
+def _validate_format_call(node: FunctionCall) -> Iterator[CompileIssue]:
     """Checks the arguments of `'...'.format([...])` if both the string and the list are literals."""
     text, values = node.target, node.arguments[0]
     if not (isinstance(text, Literal) and isinstance(text.value, str) and isinstance(values, ListLiteral)):

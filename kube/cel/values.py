@@ -18,7 +18,7 @@ class Uint(int):
     __slots__ = ()
 
 
-class Duration(int):
+class DurationValue(int):
     """A duration in nanoseconds."""
 
     __slots__ = ()
@@ -77,7 +77,7 @@ _TYPES: Final[dict[type, Type]] = {
     bool: types.BOOL,
     bytes: types.BYTES,
     dict: Type(Kind.MAP, "map"),
-    Duration: types.DURATION,
+    DurationValue: types.DURATION,
     float: types.DOUBLE,
     int: types.INT,
     list: Type(Kind.LIST, "list"),
@@ -165,7 +165,7 @@ def is_less_than(left: Any, right: Any) -> bool:
     raise NoSuchOverloadError
 
 
-_ORDERED_TYPES: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, Uint))
+_ORDERED_TYPES: Final = frozenset((bool, bytes, DurationValue, float, int, str, Timestamp, Uint))
 
 
 def cel_size(value: Any) -> int:

@@ -13,7 +13,7 @@ from kube.base.sources import SourceError, import_source
 from kube.client.classes.model import CustomResource, get_class_options
 from kube.sdk.controller import Operator
 from kube.sdk.installation import build_manifests, has_webhooks
-from kube.sdk.webhooks.configuration import Address
+from kube.sdk.webhooks.configuration import WebhookAddress
 
 _CONTRADICTORY_LIMITS: Final = re.compile(r"maxItems: 0\s+minItems: 1")
 _LIMITS_COMMENT: Final = (
@@ -65,14 +65,14 @@ def crd(
     click.echo(text.encode(), nl=False)
 
 
-def _build_address(service: str, url: str, ca_file: Path | None) -> Address:
+def _build_address(service: str, url: str, ca_file: Path | None) -> WebhookAddress:
     if service and url:
         raise click.UsageError("pass --webhook-service or --webhook-url, not both")
     if service and not re.fullmatch("[-a-z0-9]+/[-a-z0-9]+", service):
         raise click.UsageError(f"--webhook-service is NAMESPACE/NAME, not {service}")
     if url and not re.fullmatch("https://[^/?#@]+/?", url):
         raise click.UsageError(f"--webhook-url is https://HOST[:PORT], not {url}")
-    return Address(url, service, _read_certificates(ca_file) if ca_file else b"")
+    return WebhookAddress(url, service, _read_certificates(ca_file) if ca_file else b"")
 
 
 def _read_certificates(path: Path) -> bytes:

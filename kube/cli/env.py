@@ -18,7 +18,7 @@ from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.names import check_path_segment_name
 from kube.base.private_files import write_owner_only_file
 from kube.base.shell import format_export
-from kube.cli.blocking_client import BlockingClient
+from kube.cli.blocking_client import ShortCommandClient
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import detect_shell, output_option
 from kube.cli.target import add_cluster_selection_options, find_kube_up_kubeconfig
@@ -85,7 +85,7 @@ def _create_variables(path: Path, role: str) -> dict[str, str]:
     if not role or check_path_segment_name(role):
         raise click.BadParameter(f"{role!r} is not the name of a ClusterRole", param_hint="--role")
     try:
-        with BlockingClient(connection) as client:
+        with ShortCommandClient(connection) as client:
             token = _create_token(client, role)
     except TimeoutError:
         raise CommandError(
@@ -101,7 +101,7 @@ def _create_variables(path: Path, role: str) -> dict[str, str]:
     return {"KUBE_URL": connection.server, "KUBE_CA": str(ca), "KUBE_TOKEN": token, "KUBECONFIG": str(path)}
 
 
-def _create_token(client: BlockingClient, role: str) -> str:
+def _create_token(client: ShortCommandClient, role: str) -> str:
     _call(client, f"/apis/{_RBAC}/v1/clusterroles/{role}")  # binding a missing role would succeed
     name = f"kube-env-{role.replace(':', '.')}"
     accounts = f"/api/v1/namespaces/{_NAMESPACE}/serviceaccounts"
@@ -124,7 +124,7 @@ def _create_token(client: BlockingClient, role: str) -> str:
     return str(json.loads(_call(client, f"{accounts}/{name}/token", request))["status"]["token"])
 
 
-def _call(client: BlockingClient, path: str, body: dict[str, Any] | None = None) -> bytes:
+def _call(client: ShortCommandClient, path: str, body: dict[str, Any] | None = None) -> bytes:
     """Sends a GET, or with ``body`` a POST. Raises ApiError or TimeoutError."""
     if body is None:
         method, data, timeout = "GET", b"", READ_SECONDS

@@ -8,7 +8,7 @@ from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     from kube.api.apiextensions import served_resources
-    from kube.api.apiextensions.served_resources import CustomResource
+    from kube.api.apiextensions.served_resources import ServedCustomResource
 else:
     served_resources = LazyModule("kube.api.apiextensions.served_resources")
 
@@ -18,15 +18,15 @@ class CustomResourceTracker:
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
-        self._resources_by_crd: dict[str, tuple[CustomResource, ...]] = {}
+        self._resources_by_crd: dict[str, tuple[ServedCustomResource, ...]] = {}
 
-    def served_resources(self) -> "tuple[CustomResource, ...]":
+    def served_resources(self) -> "tuple[ServedCustomResource, ...]":
         """Returns one resource for each served kind."""
         return tuple(resources[0] for resources in self._resources_by_crd.values())
 
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
-    ) -> "tuple[CustomResource | None, CustomResource | None]":
+    ) -> "tuple[ServedCustomResource | None, ServedCustomResource | None]":
         """Updates the resource table after a CRD change.
 
         Returns (removed resource, added resource). Either may be None.
@@ -37,7 +37,7 @@ class CustomResourceTracker:
         before = self._resources_by_crd.pop(name, ())
         for resource in before:
             self._table.remove(*resource.gvr)
-        after: tuple[CustomResource, ...] = ()
+        after: tuple[ServedCustomResource, ...] = ()
         if new is not None and served_resources.is_crd_served(new):
             after = tuple(
                 resource

@@ -96,7 +96,7 @@ class WatchFlow:
             resume()
 
 
-class Request(Struct, frozen=True, kw_only=True, gc=False):
+class ApiRequest(Struct, frozen=True, kw_only=True, gc=False):
     """An API request. ``body`` is an object of the resource or subresource, or a ``Patch``."""
 
     verb: Verb | Literal["watch"]
@@ -167,13 +167,13 @@ class WatchHandle(Protocol):
 class Transport(Protocol):
     """Sends requests to an API server under one identity."""
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         """Returns the object, a ``Status``, or an ``ObjectList`` for list and deletecollection.
 
         Raises ApiError with the server's Status.
         """
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         """Starts a watch. Returns once the server has accepted it, and raises ApiError otherwise."""
 
     async def aclose(self) -> None:

@@ -22,7 +22,7 @@ from kube.base.concurrency.checkpoints import get_checkpoint_scheduler, iter_bat
 from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
 from kube.client.http.limiter import IS_IN_WEBHOOK
-from kube.client.interface import ObjectList, Patch, Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, Patch, Transport, WatchHandle, WatchSink
 from kube.client.kinds import is_user_class
 
 T = TypeVar("T")
@@ -106,7 +106,7 @@ class CopyingTransport:
         self._inner = inner
         self._is_closed = False
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         try:
             # Copy before waiting, because the caller may change the object meanwhile.
@@ -136,7 +136,7 @@ class CopyingTransport:
             )
         return deep_copy(response)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         await asyncio.sleep(0)
         if self._is_closed:
             raise ClientClosedError
@@ -160,7 +160,7 @@ class _DeepCopyingWatchSink:
         self._inner.closed(error)
 
 
-def _copy_request(request: Request) -> Request:
+def _copy_request(request: ApiRequest) -> ApiRequest:
     body = request.body
     if body is None or request.is_body_copied or isinstance(body, Patch):
         return request

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.coordination_v1 import Lease
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 
 
 class RenewalPause(Struct):
@@ -59,5 +59,5 @@ class SkippedRenewals(Protocol):
     async def catch_up(self) -> None:
         """Brings all Leases up to date for a reader."""
 
-    async def before_request(self, request: Request, user: UserInfo, *, is_in_process: bool) -> None:
+    async def before_request(self, request: ApiRequest, user: UserInfo, *, is_in_process: bool) -> None:
         """Call this with each request for Leases."""

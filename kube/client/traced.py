@@ -4,7 +4,7 @@ from typing import Any
 
 from kube.base.cause import Tracer
 from kube.client.http.codec import METHODS
-from kube.client.interface import Request, Transport
+from kube.client.interface import ApiRequest, Transport
 
 
 class TracedTransport:
@@ -16,7 +16,7 @@ class TracedTransport:
         self.watch = inner.watch
         self.aclose = inner.aclose
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         with self._tracer.trace_external_request(
             "client", f"{METHODS[request.verb]} {request.resource.plural}"
         ):

@@ -16,10 +16,10 @@ from kube.base.durations import WholeSeconds, to_whole_seconds
 from kube.base.on_demand import LazyModule
 from kube.client.interface import (
     NO_OPTIONS,
+    ApiRequest,
     ObjectList,
     Patch,
     PatchType,
-    Request,
     RequestOptions,
     Transport,
     Verb,
@@ -57,7 +57,7 @@ Selector = str | Mapping[str, str]
 """A selector string in kubectl's syntax, or a mapping of the required label or field values."""
 
 Warnings = list[str] | None
-"""A list that collects the server's warnings, or None. See ``Request.warnings``."""
+"""A list that collects the server's warnings, or None. See ``ApiRequest.warnings``."""
 
 _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector", "metadata.name=web"))
 
@@ -131,7 +131,7 @@ class TypedClient:
     ) -> None:
         """``resources`` is the table of known kinds, or a function that returns the current table. It
         defaults to the built-in kinds. ``service_account`` names the ServiceAccount that a controller acts as
-        (see ``Request``).
+        (see ``ApiRequest``).
         """
         require_non_async_function("resources", resources)
         self.transport = transport
@@ -498,7 +498,7 @@ class TypedClient:
             self._resources_by_type.get(type(obj)) or self._lookup_resource(obj),
             obj.metadata,
         )
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=resource,
             namespace=self._resolve_namespace(resource, namespace or metadata.namespace),
@@ -527,7 +527,7 @@ class TypedClient:
         if not name:
             raise ValueError("resource name may not be empty")
         resource = self.resource(kind)
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=resource,
             namespace=self._resolve_namespace(resource, namespace),
@@ -550,7 +550,7 @@ class TypedClient:
         warnings: Warnings = None,
     ) -> Coroutine[Any, Any, ObjectList[T]]:
         resource = self.resource(kind)
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=resource,
             namespace=namespace or "",

@@ -13,7 +13,7 @@ from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.base.unpatched import asyncio
 from kube.client.errors import WatchFellBehindError
-from kube.client.interface import Request, Transport, WatchFlow, WatchHandle
+from kube.client.interface import ApiRequest, Transport, WatchFlow, WatchHandle
 from kube.client.keys import HasMetadata
 
 T = TypeVar("T", bound=HasMetadata)
@@ -21,7 +21,7 @@ T = TypeVar("T", bound=HasMetadata)
 DEFAULT_BUFFER: Final = 1024
 
 
-class Watch(Generic[T]):
+class ClientWatch(Generic[T]):
     """The events of one ``Client.watch`` call, in order. Read them with ``async for``. ``resource_version``
     is the version from which another watch continues after the last event read. A watch that resumes by itself
     keeps it empty until all existing objects have been read.
@@ -42,7 +42,7 @@ class Watch(Generic[T]):
     def __init__(
         self,
         transport: Transport,
-        request: Request | Callable[[], Awaitable[Request]],
+        request: ApiRequest | Callable[[], Awaitable[ApiRequest]],
         buffer: int | None = DEFAULT_BUFFER,
         resource_version: str = "",
     ) -> None:

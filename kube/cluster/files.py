@@ -38,7 +38,7 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.tracing import configuration as tracing
 
 if TYPE_CHECKING:
-    from kube.apiserver.authorization.configuration_file import Webhook
+    from kube.apiserver.authorization.configuration_file import AuthorizationWebhook
 
 T = TypeVar("T")
 Given = str | os.PathLike[str] | Mapping[str, Any]
@@ -172,7 +172,7 @@ def _read_webhook_kubeconfig(path: str | os.PathLike[str]) -> Target:
         raise ConfigurationError(str(error) if str(path) in str(error) else f"{path}: {error}") from None
 
 
-def _to_webhook_authorization(config: "Webhook") -> WebhookAuthorization:
+def _to_webhook_authorization(config: "AuthorizationWebhook") -> WebhookAuthorization:
     target = _read_webhook_kubeconfig(Path(config.connection_info.kube_config_file or ""))
     authorized, unauthorized = (
         duration_seconds(kept) if is_kept else 0.0

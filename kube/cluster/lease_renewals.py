@@ -27,7 +27,7 @@ from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.clock import LoopClock, StallTolerantClock, get_past_time
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.skipped_renewals import RenewalPause
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.node.status import LEASE_NAMESPACE
@@ -201,7 +201,7 @@ class LeaseRenewalSkipper:
         for each in self._admission:
             each.readers.append(self.end_pauses)
 
-    async def before_request(self, request: Request, user: UserInfo, *, is_in_process: bool) -> None:
+    async def before_request(self, request: ApiRequest, user: UserInfo, *, is_in_process: bool) -> None:
         if request.namespace not in ("", LEASE_NAMESPACE):
             return
         name = request.name or getattr(getattr(request.body, "metadata", None), "name", "")

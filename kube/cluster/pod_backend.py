@@ -10,7 +10,7 @@ from kube.apiserver.authentication.interface import Credentials
 from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
-from kube.client.interface import Request, WatchHandle
+from kube.client.interface import ApiRequest, WatchHandle
 
 
 class PodBackend:
@@ -22,13 +22,15 @@ class PodBackend:
         self._token_file = token_file
         self._token = ""
 
-    async def call(self, request: Request, _user: UserInfo, warnings: list[str], manager: str = "") -> Result:
+    async def call(
+        self, request: ApiRequest, _user: UserInfo, warnings: list[str], manager: str = ""
+    ) -> Result:
         return await self._backend.call(request, await self._authenticate(), warnings, manager)
 
-    async def watch(self, request: Request, _user: UserInfo, sink: EventSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, _user: UserInfo, sink: EventSink) -> WatchHandle:
         return await self._backend.watch(request, await self._authenticate(), sink)
 
-    async def connect(self, request: Request, _user: UserInfo, path: str = "") -> Any:
+    async def connect(self, request: ApiRequest, _user: UserInfo, path: str = "") -> Any:
         return await self._backend.connect(request, await self._authenticate(), path)
 
     async def _authenticate(self) -> UserInfo:

@@ -20,7 +20,7 @@ from kube.cluster.pod_backend import PodBackend
 from kube.cluster.volume_files import forget_volume_use, record_volume_use
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.directories import VOLUMES_DIR_NAME, PodDirectories
-from kube.cri.programs.network import Address, PodNetwork, check_address
+from kube.cri.programs.network import Address, LoopbackNetwork, check_address
 from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.programs.volumes import open_provisioned_volumes
@@ -59,7 +59,7 @@ class ClusterPrograms:
             directories=PodDirectories(config.nodes_dir),
         )
 
-    def _create_network(self, nodes: Mapping[str, KubeletNode]) -> PodNetwork:
+    def _create_network(self, nodes: Mapping[str, KubeletNode]) -> LoopbackNetwork:
         # The virtual-time loop has its own network, in a layer that this one can't import.
         if create := getattr(asyncio.get_running_loop(), "create_pod_network", None):
             network = create(self._system, self._api.reader, nodes, self._config.image_rules)
@@ -70,7 +70,7 @@ class ClusterPrograms:
             if rules:  # adding a fault can't wait for the lists of pods and nodes
                 network.ensure_watching()
         self._api.loopback.interceptor.pod_traffic = network.faults
-        return cast("PodNetwork", network)
+        return cast("LoopbackNetwork", network)
 
     async def resolve_address(self, name: str, port: int) -> Address:
         check_address(name, port)

@@ -12,7 +12,7 @@ from kube.api.helpers.taints import NOT_READY
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node, ServiceAccount
 from kube.apiserver.bootstrap.objects import NAMESPACES
 from kube.base.unpatched import asyncio
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 from kube.client.wait import watch_until_predicate_holds
 from kube.cluster.components import CONTROLLER_MANAGER_NAME
@@ -106,11 +106,11 @@ def _get_not_ready_reason(node: Node, *, tainted: bool) -> str:
     return ""
 
 
-def is_leader_election_request(request: Request) -> bool:
+def is_leader_election_request(request: ApiRequest) -> bool:
     return request.resource.plural == "leases" and request.namespace == "kube-system"
 
 
-def _is_namespace_setup_request(request: Request) -> bool:
+def _is_namespace_setup_request(request: ApiRequest) -> bool:
     """Returns whether the request is part of setting up the initial namespaces: creating their default
     ServiceAccounts, publishing the root CA, or the leader election that precedes both.
     """

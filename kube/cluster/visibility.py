@@ -16,11 +16,11 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.config import ClusterConfig
 from kube.cluster.names import EMBEDDED_KEY, ClusterNameError, Facts, reserve_cluster_name
-from kube.dashboard.interface import RunningCluster
+from kube.dashboard.interface import ObservedCluster
 from kube.etcd.client.config import Etcd3Config
 
 
-class _Cluster(RunningCluster, Protocol):
+class _Cluster(ObservedCluster, Protocol):
     config: ClusterConfig
 
     @property

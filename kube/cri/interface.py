@@ -45,7 +45,7 @@ class RuntimeUnavailableError(Exception):
     """The requested runtime does not work on this host."""
 
 
-class NotFoundError(RuntimeServiceError):
+class RuntimeNotFoundError(RuntimeServiceError):
     """There is no sandbox or container with this id."""
 
 
@@ -272,7 +272,7 @@ class ExecSyncResponse(msgspec.Struct, frozen=True):
     exit_code: int = 0
 
 
-class EventType(Enum):
+class ContainerEventType(Enum):
     CREATED = "CONTAINER_CREATED_EVENT"
     STARTED = "CONTAINER_STARTED_EVENT"
     STOPPED = "CONTAINER_STOPPED_EVENT"
@@ -282,7 +282,7 @@ class EventType(Enum):
 class ContainerEvent(msgspec.Struct, frozen=True):
     """Reports that a container changed state, for example because it exited or finished starting."""
 
-    type: EventType
+    type: ContainerEventType
     container_id: str
     pod_uid: str
     created_at: float

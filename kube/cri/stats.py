@@ -79,7 +79,7 @@ class DiskIo(msgspec.Struct, frozen=True):
     written_bytes: int = 0
 
 
-class ContainerStats(msgspec.Struct, frozen=True):
+class RuntimeContainerStats(msgspec.Struct, frozen=True):
     """A container's statistics. ``writable_layer`` measures the files that it has written outside of its volumes."""
 
     id: str
@@ -121,7 +121,7 @@ class PodSandboxStats(msgspec.Struct, frozen=True):
     memory: MemoryUsage | None = None
     network: NetworkUsage | None = None
     process_count: int | None = None
-    containers: tuple[ContainerStats, ...] = ()
+    containers: tuple[RuntimeContainerStats, ...] = ()
     swap: SwapUsage | None = None
     pressure: Mapping[str, PsiStats] = EMPTY_MAP
     disks: tuple[DiskIo, ...] = ()

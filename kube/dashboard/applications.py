@@ -13,8 +13,8 @@ from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import offload
 from kube.client.typed import TypedClient
 from kube.cri.programs.ports import LOOPBACK
-from kube.dashboard.interface import RunningCluster
-from kube.why.evidence import Finding
+from kube.dashboard.interface import ObservedCluster
+from kube.why.evidence import WhyFinding
 from kube.why.services import explain_service, select_pods
 from kube.why.workloads import KINDS, list_workload_pods
 
@@ -31,7 +31,7 @@ class ServiceSummary(Struct, frozen=True):
     """Ports of the Service, each with an address of this host that leads to it."""
     pods: list[str]
     """The UIDs of the pods that it selects."""
-    findings: list[Finding]
+    findings: list[WhyFinding]
 
 
 class ServiceList(Struct, frozen=True):
@@ -39,7 +39,7 @@ class ServiceList(Struct, frozen=True):
     note: str
 
 
-async def list_services(cluster: RunningCluster, namespace: str) -> ServiceList:
+async def list_services(cluster: ObservedCluster, namespace: str) -> ServiceList:
     """An empty namespace stands for all. Raises ApiError."""
     services = (await cluster.reader.list(Service, namespace=namespace or None)).items
     pods: dict[str, list[Pod]] = defaultdict(list)
@@ -68,7 +68,7 @@ def _summarize(service: Service, addresses: list[tuple[int, str]], candidates: l
     )
 
 
-def _iter_addresses(cluster: RunningCluster, service: Service) -> Iterator[tuple[int, str]]:
+def _iter_addresses(cluster: ObservedCluster, service: Service) -> Iterator[tuple[int, str]]:
     """Yields only those that are open already. Looking at a page must not expose a Service to other users."""
     node = next(iter(cluster.nodes.values()), None)  # all nodes share one network
     programs = None if node is None else node.nodes.programs

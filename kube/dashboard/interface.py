@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
 
 
-class RunningCluster(Protocol):
+class ObservedCluster(Protocol):
     """A ``Cluster`` that has been started."""
 
     loopback: "LoopbackBackend"

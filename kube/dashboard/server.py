@@ -36,9 +36,9 @@ from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.dashboard import applications, objects
 from kube.dashboard.control_plane.health import abridge_health
-from kube.dashboard.interface import RunningCluster
+from kube.dashboard.interface import ObservedCluster
 from kube.why.answer import PodAnswer, why
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 from kube.why.summary import SchedulingDecisionSummary, summarize_scheduling_decision
 
 HOST: Final = "127.0.0.1"
@@ -75,7 +75,7 @@ class PodDiagnosisResponse(msgspec.Struct, frozen=True):
     """The response body of ``/why``."""
 
     pod: PodAnswer | None
-    deleted: tuple[Finding, ...]
+    deleted: tuple[WhyFinding, ...]
     decision: SchedulingDecisionSummary | None
 
 
@@ -84,7 +84,7 @@ class Dashboard:
     cluster's event loop.
     """
 
-    def __init__(self, cluster: RunningCluster) -> None:
+    def __init__(self, cluster: ObservedCluster) -> None:
         self._cluster = cluster
         self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {

@@ -24,7 +24,7 @@ MAX_TTL: Final = 30
 _CACHEABLE_RCODES: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 
 
-class Cache:
+class DnsCache:
     def __init__(self) -> None:
         self._responses: LruCache[Question, tuple[Message, float, int]] = LruCache(
             CAPACITY, MAX_BYTES, _cache_entry_bytes

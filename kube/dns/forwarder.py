@@ -15,7 +15,7 @@ from dns.message import Message
 from kube.base.clock import Clock
 from kube.base.streams import open_connection
 from kube.base.unpatched import asyncio
-from kube.dns.cache import Cache, Question
+from kube.dns.cache import DnsCache, Question
 from kube.dns.messages import MAX_PACKET
 from kube.dns.server import Address
 
@@ -30,7 +30,7 @@ class UpstreamDnsForwarder:
         """The servers are tried in order until one responds."""
         self._servers = servers
         self._clock = clock
-        self._cache = Cache()
+        self._cache = DnsCache()
         self._in_flight = 0
 
     async def resolve(self, question: Question) -> Message:

@@ -16,7 +16,7 @@ from dns.message import Message
 from dns.name import Name
 from dns.rrset import RRset
 
-from kube.dns.zone import Answer, Record
+from kube.dns.zone import DnsAnswer, Record
 
 MAX_PACKET: Final = 1232
 """The largest UDP payload that avoids fragmentation, as recommended by DNS Flag Day 2020."""
@@ -68,7 +68,7 @@ def to_rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
     return list(found.values())
 
 
-def add_answer_records(message: Message, answer: Answer, size: int, rng: random.Random) -> None:
+def add_answer_records(message: Message, answer: DnsAnswer, size: int, rng: random.Random) -> None:
     """Adds an answer's records to a message, dropping records that can't possibly fit in ``size`` bytes."""
     asked, most = message.question[0].name, size // _MIN_RECORD_BYTES
     records, additional = answer.records, answer.additional

@@ -28,7 +28,7 @@ class Record(NamedTuple):
     data: tuple[str | int, ...]
 
 
-class Answer(NamedTuple):
+class DnsAnswer(NamedTuple):
     aliases: Sequence[Record] = ()
     """The CNAME chain from the queried name to ``records``."""
     records: Sequence[Record] = ()
@@ -60,7 +60,7 @@ class Zone:
         self._verify_pods = verify_pods
         self.serial = 1
 
-    def answer(self, name: str, kind: str) -> Answer | None:
+    def answer(self, name: str, kind: str) -> DnsAnswer | None:
         """Answers a query for a lower-case ``name``. Returns None if the query must be forwarded."""
         if kind == "PTR" and (ip := _parse_reverse_name(name)):
             found = self._index.reverse_lookup(ip)
@@ -72,9 +72,9 @@ class Zone:
                 return self._build_dns_answer(name, labels, kind, chain)
             chain.append(Record(name, "CNAME", TTL, (alias,)))
             if kind == "CNAME" or len(chain) == _MAX_CNAME_CHAIN_LENGTH:
-                return Answer(chain)
+                return DnsAnswer(chain)
             name = alias
-        return Answer(chain, alias=name) if chain else None
+        return DnsAnswer(chain, alias=name) if chain else None
 
     def _labels_before_cluster_domain(self, name: str) -> list[str] | None:
         """Returns the labels before the cluster domain, or None if the name is outside of it."""
@@ -91,7 +91,7 @@ class Zone:
                     return service.spec.external_name.removesuffix(".").lower()
         return ""
 
-    def _build_dns_answer(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> Answer:
+    def _build_dns_answer(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> DnsAnswer:
         targets = self._resolve_targets(labels)
         found: Sequence[Record] = ()
         additional: Sequence[Record] = ()
@@ -112,7 +112,7 @@ class Zone:
             case "TXT", ["dns-version"]:
                 found = (Record(name, "TXT", _VERSION_TTL, (VERSION,)),)
         authority = () if found else (self._soa_record(),)
-        return Answer(chain, found, list(dict.fromkeys(additional)), authority, targets is not None)
+        return DnsAnswer(chain, found, list(dict.fromkeys(additional)), authority, targets is not None)
 
     def _soa_record(self) -> Record:
         server, mailbox = f"ns.dns.{self._domain}", f"hostmaster.{self._domain}"
@@ -191,8 +191,8 @@ def _address_record(name: str, ip: str) -> Record:
     return Record(name, "AAAA" if ":" in ip else "A", TTL, (ip,))
 
 
-def _ptr_answer(name: str, targets: Sequence[str]) -> Answer:
-    return Answer(records=[Record(name, "PTR", TTL, (each,)) for each in targets])
+def _ptr_answer(name: str, targets: Sequence[str]) -> DnsAnswer:
+    return DnsAnswer(records=[Record(name, "PTR", TTL, (each,)) for each in targets])
 
 
 def _parse_reverse_name(name: str) -> str:

@@ -7,7 +7,7 @@ import msgspec
 
 from kube.base.wire import pem
 from kube.base.wire.client_certificates import restrict_client_cas
-from kube.etcd.urls import AddressError
+from kube.etcd.urls import EtcdAddressError
 
 
 class TLSFiles(msgspec.Struct, frozen=True):
@@ -41,7 +41,7 @@ class TLSFiles(msgspec.Struct, frozen=True):
             pem.load_cert_chain_from_pem(context, self.cert_file.read_bytes(), self.key_file.read_bytes())
         except (pem.PEMError, OSError) as error:
             why = f"not a valid certificate and key: {error}"
-            raise AddressError(f"{self.cert_file} and {self.key_file} are {why}") from None
+            raise EtcdAddressError(f"{self.cert_file} and {self.key_file} are {why}") from None
         if self.trusted_ca_file is None:
             return context
         try:
@@ -49,5 +49,7 @@ class TLSFiles(msgspec.Struct, frozen=True):
                 cadata=pem.normalize_certificates(self.trusted_ca_file.read_bytes()).decode()
             )
         except (pem.PEMError, ssl.SSLError, OSError) as error:
-            raise AddressError(f"{self.trusted_ca_file} contains no usable certificates: {error}") from None
+            raise EtcdAddressError(
+                f"{self.trusted_ca_file} contains no usable certificates: {error}"
+            ) from None
         return context

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 from kube.store.errors import BadMemberURLsError
 
 
-class AddressError(ValueError):
+class EtcdAddressError(ValueError):
     """A URL, member list or TLS file is invalid."""
 
 
@@ -31,21 +31,21 @@ def validate_url(url: str) -> str:
     try:
         parts = urlsplit(url)
     except ValueError as error:  # invalid brackets or reserved characters in the host
-        raise AddressError(f"{url!r} is not a URL: {error}") from None
+        raise EtcdAddressError(f"{url!r} is not a URL: {error}") from None
     if parts.scheme not in {"http", "https"}:
-        raise AddressError(f"{url!r} is not a URL: write http://HOST:PORT or https://HOST:PORT")
+        raise EtcdAddressError(f"{url!r} is not a URL: write http://HOST:PORT or https://HOST:PORT")
     try:
         port = parts.port
     except ValueError:
         port = None
     if not parts.hostname or port is None:
-        raise AddressError(f"{url!r} has no HOST:PORT")
+        raise EtcdAddressError(f"{url!r} has no HOST:PORT")
     try:
         parts.hostname.encode("idna")  # the same check as in a DNS lookup
     except UnicodeError:
-        raise AddressError(f"{url!r} has a host that is neither an address nor a name") from None
+        raise EtcdAddressError(f"{url!r} has a host that is neither an address nor a name") from None
     if parts.path not in {"", "/"} or parts.query or parts.fragment or "@" in parts.netloc:
-        raise AddressError(f"{url!r} must have only a scheme, a host and a port")
+        raise EtcdAddressError(f"{url!r} must have only a scheme, a host and a port")
     return f"{parts.scheme}://{parts.netloc}"
 
 
@@ -61,7 +61,7 @@ def validate_member_urls(urls: Iterable[str]) -> tuple[str, ...]:
     """Validates and sorts the peer URLs of a member that is added or updated. Raises BadMemberURLsError."""
     try:
         checked = tuple(sorted(map(validate_url, urls)))
-    except AddressError:
+    except EtcdAddressError:
         raise BadMemberURLsError from None
     if not checked:
         raise BadMemberURLsError
@@ -76,10 +76,10 @@ def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
     for part in text.split(","):
         name, equals, url = part.strip().partition("=")
         if not equals or not name:
-            raise AddressError(f"{part.strip()!r} in the initial cluster is not NAME=URL")
+            raise EtcdAddressError(f"{part.strip()!r} in the initial cluster is not NAME=URL")
         found.setdefault(name, []).append(validate_url(url))
     urls = [url for each in found.values() for url in each]
     twice = next((url for url in urls if urls.count(url) > 1), None)
     if twice is not None:
-        raise AddressError(f"the initial cluster has {twice} twice")
+        raise EtcdAddressError(f"the initial cluster has {twice} twice")
     return {name: tuple(sorted(each)) for name, each in found.items()}

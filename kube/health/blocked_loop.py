@@ -14,7 +14,7 @@ from kube.base.clock import SystemClock, get_time_function_for_metrics
 from kube.base.logging import ROOT, USER, Checked, get_logger
 from kube.base.terminal import BackgroundStderr
 from kube.base.unpatched import asyncio
-from kube.health.ledger import RECOVERY_SECONDS, Entry, Recurrence
+from kube.health.ledger import RECOVERY_SECONDS, HealthEntry, Recurrence
 from kube.health.locations import get_package, is_installed, locate
 
 THREAD_NAME: Final = "kube blocked loop"
@@ -53,7 +53,7 @@ def _is_blocking(stalls: Collection[Probe]) -> bool:
     return max(seconds, default=0.0) >= _BLOCKED_SECONDS or sum(seconds) >= _TOTAL_BLOCKED_SECONDS
 
 
-def judge_probes(probes: Collection[Probe], entry: Entry) -> None:
+def judge_probes(probes: Collection[Probe], entry: HealthEntry) -> None:
     if not probes:
         entry.record("not checked", "the first measurement is under way")
         return
@@ -74,7 +74,7 @@ def judge_probes(probes: Collection[Probe], entry: Entry) -> None:
     entry.record("healthy", f"its longest delay {window} was {1000 * delay:.0f} ms")
 
 
-def _judge_stalls(stalls: list[Probe], now: float, detail: str, entry: Entry) -> None:
+def _judge_stalls(stalls: list[Probe], now: float, detail: str, entry: HealthEntry) -> None:
     """A check runs only after a stall has ended, so a single one is a past event."""
     recurrence = Recurrence(each.at for each in stalls)
     if recurrence.is_ongoing(now) or now - recurrence.last_at < RECOVERY_SECONDS:

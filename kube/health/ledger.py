@@ -71,7 +71,7 @@ class Health(Struct, frozen=True):
         return "\n".join(str(each) for each in self.checks if each.status != "healthy") or self.status
 
 
-class Entry:
+class HealthEntry:
     """One part in a ledger. The worst evidence decides, and evidence of equal weight is joined."""
 
     def __init__(self) -> None:
@@ -111,7 +111,7 @@ class Entry:
 
 class Ledger:
     def __init__(self) -> None:
-        self.entries: dict[tuple[Area, str], Entry] = {}
+        self.entries: dict[tuple[Area, str], HealthEntry] = {}
         self.can_serve = True
 
     def record_outage(self, area: Area, name: str, detail: str) -> None:
@@ -119,9 +119,9 @@ class Ledger:
         self.open_entry(area, name).record("unhealthy", detail)
         self.can_serve = False
 
-    def open_entry(self, area: Area, name: str) -> Entry:
+    def open_entry(self, area: Area, name: str) -> HealthEntry:
         """Returns the part's entry. A new one is not checked."""
-        return self.entries.setdefault((area, name), Entry())
+        return self.entries.setdefault((area, name), HealthEntry())
 
     def summarize(self, escape: Callable[[str], str] = str) -> Health:
         """``escape`` is applied to names and details, which quote users' text."""
@@ -209,7 +209,14 @@ class WaitTracker:
         return self._now - since
 
     def judge(
-        self, queue: Hashable, entry: Entry, detail: str, *, done: int, waiting: int, is_moving: bool = False
+        self,
+        queue: Hashable,
+        entry: HealthEntry,
+        detail: str,
+        *,
+        done: int,
+        waiting: int,
+        is_moving: bool = False,
     ) -> None:
         """``detail`` says what waits. At the first check, that may have waited for any time, unless ``is_moving``."""
         seconds = self.measure(queue, done=done, waiting=waiting)

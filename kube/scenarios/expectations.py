@@ -13,7 +13,7 @@ from kube.scenarios.ledger import (
     NOT_ASKED,
     NOTHING_CHECKED,
     OWNER_REASONS,
-    Ledger,
+    EvidenceLedger,
     Omission,
     Outcome,
     compute_verdict,
@@ -27,7 +27,7 @@ from kube.scenarios.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.scenarios.result import Availability, ExpectationResult, Result, StepResult
+from kube.scenarios.result import Availability, ExpectationResult, ScenarioResult, StepResult
 from kube.scenarios.trial import Trial
 
 _ROOM_REASONS: Final = OWNER_REASONS | {
@@ -65,7 +65,7 @@ def judge_scenario(
     expectations: Sequence[ScenarioExpectation],
     names: Sequence[str],
     accepted: Collection[str] = (),
-) -> Result:
+) -> ScenarioResult:
     """Returns the trial's result with its expectations, ledger and outcome. ``names`` gives the name of each
     expectation's workload, as it appears in the result.
     """
@@ -131,7 +131,7 @@ class _ScenarioJudge:
         problems = describe_other_problems(self._result)
         self._record([CLUSTER], "fails" if problems else "holds", "problems", ", ".join(problems))
 
-    def finish(self) -> Ledger:
+    def finish(self) -> EvidenceLedger:
         """Adds the failures and omissions that matter whatever the expectations are."""
         trial, ledger = self._trial, self._ledger
         if loss := self._result.control_plane_loss:

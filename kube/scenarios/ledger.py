@@ -84,7 +84,7 @@ class LedgerEntry(Struct, frozen=True, kw_only=True, rename="camel"):
     """Those of its reasons that were accepted, if others were not."""
 
 
-class Ledger:
+class EvidenceLedger:
     """Collects evidence. A failure outweighs an omission, which outweighs evidence that the subject holds."""
 
     def __init__(self) -> None:

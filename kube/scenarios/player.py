@@ -31,7 +31,7 @@ from kube.scenarios.names import object_reference
 from kube.scenarios.provisioner import provision_volume, waits_for_driver
 from kube.scenarios.steps import FIELD_MANAGER, AdminActionRunner
 from kube.scenarios.virtual_cluster import ScenarioWorld
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 
 _VALIDATION_ERROR_CODES: Final = (400, 422)
 
@@ -41,13 +41,13 @@ class _ReportingNodeFailureInjector(NodeFailureInjector):
     node's pods would notice it long before the API shows it.
     """
 
-    def __init__(self, cluster: Cluster, report: Callable[[str, Finding | None], None]) -> None:
+    def __init__(self, cluster: Cluster, report: Callable[[str, WhyFinding | None], None]) -> None:
         super().__init__(cluster.system, cluster.nodes)
         self._report = report
 
     async def begin_failure(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         if kind == "power":
-            self._report(name, Finding("NodeOff", f"Its node {name} has lost power."))
+            self._report(name, WhyFinding("NodeOff", f"Its node {name} has lost power."))
         await super().begin_failure(name, kind, delay)
 
     async def end_failure(self, name: str, kind: FailureKind) -> None:

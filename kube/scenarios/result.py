@@ -109,7 +109,7 @@ class Outage(_CamelCaseStruct, frozen=True, kw_only=True):
     """A description that names the node or zone and the failure."""
 
 
-class Cause(_CamelCaseStruct, frozen=True):
+class GapCause(_CamelCaseStruct, frozen=True):
     """A cause of an availability gap, as reported by ``kube why``."""
 
     reason: str
@@ -133,7 +133,7 @@ class AvailabilityGap(_CamelCaseStruct, frozen=True, kw_only=True):
     """The number of desired replicas when the ratio of ready to desired replicas was lowest."""
     downtime: float
     """The seconds of the gap during which no replica was ready."""
-    causes: tuple[Cause, ...]
+    causes: tuple[GapCause, ...]
     """Why the replicas were not ready."""
 
     @property
@@ -213,11 +213,11 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
         )
 
 
-def list_availability_gap_causes(gap: AvailabilityGapRecord) -> tuple[Cause, ...]:
+def list_availability_gap_causes(gap: AvailabilityGapRecord) -> tuple[GapCause, ...]:
     """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
     # A container's termination message can be a whole stack trace.
     lines = {reason: text.partition("\n")[0] for reason, text in gap.causes.items()}
-    found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in lines.items()]
+    found = [GapCause(reason, text if text.endswith(".") else f"{text}.") for reason, text in lines.items()]
     usual = STARTUP_REASONS if gap.end is not None else {"MissingPods"}
     return tuple(each for each in found if each.reason not in usual) or tuple(found)
 
@@ -324,7 +324,7 @@ class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The measured values, or why the expectation could not be checked."""
 
 
-class Result(_CamelCaseStruct, frozen=True, kw_only=True):
+class ScenarioResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The result of a scenario run. Each time series has one value per period of ``period`` seconds."""
 
     name: str

@@ -29,7 +29,7 @@ from kube.scenarios.result import (
     ControlPlaneLoss,
     Load,
     NodeRow,
-    Result,
+    ScenarioResult,
     WaitTimes,
     WorkloadResult,
     round_values,
@@ -47,7 +47,7 @@ def build_scenario_result(
     pods: Iterable[Pod],
     group_maxima: Mapping[str, int],
     **facts: Any,
-) -> Result:
+) -> ScenarioResult:
     """Finalizes the measurements and builds the scenario's result. ``measured`` must not be updated
     afterwards.
 
@@ -76,7 +76,7 @@ def build_scenario_result(
     for record in collector.workloads.values():
         every.merge(record.waits)
     periods = range(count_started_periods(now, collector.length))
-    return Result(
+    return ScenarioResult(
         simulated=now,
         period=collector.length,
         workloads=tuple(

@@ -60,7 +60,7 @@ from kube.scenarios.names import object_reference
 from kube.scenarios.observer import ClusterObserver
 from kube.scenarios.player import ScenarioExecutor
 from kube.scenarios.reporting.redaction import redact_scenario
-from kube.scenarios.result import Outage, Result
+from kube.scenarios.result import Outage, ScenarioResult
 from kube.scenarios.result_builder import build_scenario_result
 from kube.scenarios.steps import AdminActionRunner
 from kube.scenarios.trial import Trial
@@ -110,7 +110,7 @@ def simulate(
     progress: Report | None = None,
     interruptible: bool = False,
     accept: str | Iterable[str] = (),
-) -> Result:
+) -> ScenarioResult:
     """Runs a scenario file in virtual time on a new event loop. ``seed`` overrides the seed in the file.
     ``accept`` names reasons for not being checked that the result's ``outcome`` disregards.
 
@@ -126,7 +126,7 @@ def simulate(
     )
 
 
-def run_in_virtual_time(run: "ScenarioRun") -> Result:
+def run_in_virtual_time(run: "ScenarioRun") -> ScenarioResult:
     return run.judge(run_trial_in_virtual_time(run))
 
 
@@ -195,11 +195,11 @@ class ScenarioRun:
         group = find_node_group(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         return (self._node_kinds.name_kind(node), None) if group is None else (group.name, group.price)
 
-    async def run_scenario(self) -> Result:
+    async def run_scenario(self) -> ScenarioResult:
         """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be invalid."""
         return self.judge(await self.run_trial())
 
-    def judge(self, trial: Trial) -> Result:
+    def judge(self, trial: Trial) -> ScenarioResult:
         return judge_scenario(trial, self.loaded.scenario.expect, self.loaded.expected, self._accepted)
 
     async def run_trial(self) -> Trial:
@@ -365,7 +365,7 @@ class ScenarioRun:
     async def _build_trial(
         self,
         cluster: Cluster,
-        result: Result,
+        result: ScenarioResult,
         coverage: Coverage,
         start: tuple[Sequence[Node], Sequence[tuple[Pod, str]]],
         end: tuple[Sequence[Node], Sequence[Pod]],

@@ -7,12 +7,12 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.scenarios.coverage import Coverage, InputPod, is_movable
-from kube.scenarios.ledger import BLOCKING_REASONS, OWNER_REASONS, Ledger, Omission
-from kube.scenarios.result import Result, StepResult
+from kube.scenarios.ledger import BLOCKING_REASONS, OWNER_REASONS, EvidenceLedger, Omission
+from kube.scenarios.result import ScenarioResult, StepResult
 
 
 class Trial(Struct, frozen=True, kw_only=True):
-    result: Result
+    result: ScenarioResult
     input_nodes: Sequence[Node]
     input_pods: Sequence[InputPod]
     omissions: Sequence[tuple[str, Omission]]
@@ -36,11 +36,11 @@ class Trial(Struct, frozen=True, kw_only=True):
     """Describes each rule in ``pods`` or ``images`` that had no effect."""
     coverage: Coverage
 
-    def open_ledger(self, irrelevant: Collection[str] = ()) -> Ledger:
+    def open_ledger(self, irrelevant: Collection[str] = ()) -> EvidenceLedger:
         """Returns a ledger with an entry for each pod and node of the input, and with the omissions of the
         dump, except for those whose reasons are ``irrelevant``.
         """
-        ledger = Ledger()
+        ledger = EvidenceLedger()
         for node in self.input_nodes:
             ledger.open(f"node/{node.metadata.name}")
         for each in self.input_pods:

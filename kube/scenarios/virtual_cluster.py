@@ -16,7 +16,7 @@ from kube.api.types.apps_v1 import Deployment, ReplicaSet
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node, Pod
 from kube.client.event_broadcaster import EventsDisabledError
-from kube.client.interface import Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, Transport, WatchHandle, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.cluster.config import default_node_config
 from kube.cluster.plan import ClusterExtensions
@@ -112,12 +112,12 @@ class _PodMutatingTransport:
         self._inner = inner
         self._mutate = mutate
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if request.verb == "create" and isinstance(request.body, Pod):
             request = replace(request, body=self._mutate(request.body))
         return await self._inner.call(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
@@ -132,7 +132,7 @@ class _WriteFilteringTransport:
         self._inner = inner
         self._has_events = component != "scheduler"
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if request.resource.plural == "events":
             if not self._has_events:
                 raise EventsDisabledError
@@ -146,7 +146,7 @@ class _WriteFilteringTransport:
                 return request.body
         return await self._inner.call(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         lasting = replace(
             request.options, timeout_seconds=_ENDLESS_WATCH_TIMEOUT_SECONDS, allow_watch_bookmarks=False
         )

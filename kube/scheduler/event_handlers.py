@@ -10,7 +10,7 @@ from typing import Any, Final
 from kube.api.helpers.pods import is_pod_terminal, pod_group_key
 from kube.api.types.core_v1 import Node, Pod
 from kube.base.logging import get_logger
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.framework.events import (
     ASSIGNED_POD_ADD,
     ASSIGNED_POD_DELETE,
@@ -20,7 +20,7 @@ from kube.scheduler.framework.events import (
     UNSCHEDULED_POD_ADD,
     ClusterEvent,
     ClusterEventWithHint,
-    Resource,
+    EventResource,
     classify_node_update,
     classify_pod_update,
     cluster_event_for_object_change,
@@ -39,7 +39,7 @@ _LOG: Final = get_logger(__name__)
 class EventHandlers:
     def __init__(
         self,
-        cache: Cache,
+        cache: SchedulerCache,
         queue: SchedulingQueue,
         nominations: Nominations,
         cycles: Mapping[str, SchedulingCycle],
@@ -73,7 +73,7 @@ class EventHandlers:
         else:
             action = classify_node_update(old, new)
             if action:
-                self._queue.requeue_pods_for_event(ClusterEvent(Resource.NODE, action), old, new, now)
+                self._queue.requeue_pods_for_event(ClusterEvent(EventResource.NODE, action), old, new, now)
 
     def pod_changed(self, old: Pod | None, new: Pod | None, now: float) -> None:
         """Handles a pod event. A pod with invalid values is not scheduled, and its previous state stays in
@@ -146,7 +146,9 @@ class EventHandlers:
             # requeue.
             is_awaited = self._queue.has_unschedulable_pods
             events = (
-                classify_pod_update(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)
+                classify_pod_update(EventResource.ASSIGNED_POD, old, new)
+                if is_awaited
+                else (ASSIGNED_POD_UPDATE,)
             )
             for event in events:
                 self._queue.requeue_pods_for_event(event, old, new, now)
@@ -171,7 +173,9 @@ class EventHandlers:
             self._sync_nominated_node(None if known is None else known.pod, new, now)
             if known is not None:
                 is_updated = is_pod_updated(known.pod, new)
-                events = classify_pod_update(Resource.UNSCHEDULED_POD, known.pod, new) if is_updated else ()
+                events = (
+                    classify_pod_update(EventResource.UNSCHEDULED_POD, known.pod, new) if is_updated else ()
+                )
                 self._queue.update(new, events, now)
                 return
             self._queue.add(new, now)

@@ -12,7 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 
 _PLACEHOLDER_UID_PREFIX: Final = "nominated "
 
@@ -36,7 +36,7 @@ class Nominations:
     ``assume_nominations_pod_must_respect`` so that the nominated pods' resources count as used.
     """
 
-    def __init__(self, cache: Cache) -> None:
+    def __init__(self, cache: SchedulerCache) -> None:
         self._cache = cache
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}

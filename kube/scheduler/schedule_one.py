@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Pod
 from kube.base.cache import LruCache
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import NodeFilterScoreResults
 from kube.scheduler.explain import Explanation, explain_node_evaluation, summarize_node_choice
@@ -79,7 +79,7 @@ def build_chosen_node_rejection(status: Status) -> RejectionResult:
 class SchedulingCycle:
     """The scheduling algorithm of one profile."""
 
-    def __init__(self, framework: Framework, cache: Cache, rng: random.Random) -> None:
+    def __init__(self, framework: Framework, cache: SchedulerCache, rng: random.Random) -> None:
         self.framework = framework
         self.cache = cache
         self._rng = rng

@@ -19,7 +19,7 @@ from kube.api.types.core_v1 import Namespace, Pod
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.scheduler import beside_nominated
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.event_handlers import EventHandlers, collect_queueing_hints
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.events import ASSIGNED_POD_DELETE
@@ -74,7 +74,7 @@ class Scheduler:
         """``lister(Node)`` must return the cached Nodes, and likewise for other kinds. ``backoff`` is
         (initial, maximum) in seconds. Other keyword arguments go to ``FrameworkHandle``.
         """
-        self.cache = Cache(lambda: lister(Namespace))
+        self.cache = SchedulerCache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
         handle = FrameworkHandle(self.cache.columns, client, lister, rng, **environment)
         self._preempting = handle.preempting

@@ -3,7 +3,7 @@
 import numpy as np
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.cache.columns import RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -16,7 +16,7 @@ class PreemptionDryRun:
     reads the cache.
     """
 
-    def __init__(self, framework: Framework, cache: Cache, state: CycleState, info: PodInfo) -> None:
+    def __init__(self, framework: Framework, cache: SchedulerCache, state: CycleState, info: PodInfo) -> None:
         self.info = info
         self.cache = cache
         self._columns = cache.columns

@@ -8,11 +8,11 @@ from kube.apimachinery.errors import not_found
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
-from kube.client.interface import ObjectList, Request, RequestOptions, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, RequestOptions, Transport, WatchHandle, WatchSink
 from kube.client.isolation import deep_copy
 
 
-class Cache:
+class ReadCache:
     """An informer's objects, and the controller's writes that it does not show yet."""
 
     def __init__(self, lister: Lister[Any]) -> None:
@@ -43,7 +43,7 @@ class Cache:
             next_version = int(self._lister.resource_version) + 1
             self._lister.when_reached(next_version, partial(self._forget_when_deleted, meta))
 
-    def get(self, request: Request) -> Any:
+    def get(self, request: ApiRequest) -> Any:
         """Returns None if only the server knows the answer. So does ``list``."""
         if (request.namespace, request.name) in self._unseen:
             return None
@@ -52,7 +52,7 @@ class Cache:
             raise not_found(request.resource.group_resource, request.name)
         return deep_copy(found)
 
-    def list(self, request: Request) -> ObjectList[Any] | None:
+    def list(self, request: ApiRequest) -> ObjectList[Any] | None:
         selector = parse_label_selector(request.options.label_selector)
         namespace = request.namespace if request.resource.namespaced else ""
         for meta in self._unseen.values():
@@ -67,7 +67,7 @@ class Cache:
         )
 
 
-Caches = Mapping[tuple[str, str, str], Mapping[str, Cache]]
+Caches = Mapping[tuple[str, str, str], Mapping[str, ReadCache]]
 """The caches of each watched resource, by namespace. "" stands for all namespaces."""
 
 
@@ -79,7 +79,7 @@ class CacheTransport:
         self._caches = caches
         self._reads_caches = reads_caches
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         caches = self._caches.get(request.resource.gvr)
         cache = (caches.get("") or caches.get(request.namespace)) if caches else None
         if request.verb not in ("get", "list"):
@@ -99,14 +99,14 @@ class CacheTransport:
                     return found
         return await self._inner.call(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
 
-def _record(cache: Cache, request: Request, result: Any) -> None:
+def _record(cache: ReadCache, request: ApiRequest, result: Any) -> None:
     meta = getattr(result, "metadata", None)
     if isinstance(result, ObjectList):
         for each in result:

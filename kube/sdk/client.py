@@ -57,7 +57,7 @@ from kube.client.events import (
     make_event,
 )
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import ObjectList, Request, RequestOptions, Transport, Verb
+from kube.client.interface import ApiRequest, ObjectList, RequestOptions, Transport, Verb
 from kube.client.isolation import wait_for_time_to_convert
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_user_class, is_user_class
@@ -75,7 +75,7 @@ from kube.client.typed import (
     build_write_options,
 )
 from kube.client.wait import ObjectWaiter, build_deleted_predicate, create_watch_slots
-from kube.client.watch import Watch
+from kube.client.watch import ClientWatch
 from kube.sdk.errors import WaitFailedError
 from kube.sdk.kinds import KindResolver
 from kube.sdk.pods import streams, targets
@@ -768,7 +768,7 @@ class Client(TypedClient):
         bookmarks: bool = False,
         send_initial_events: bool | None = None,
         buffer: int | None = None,
-    ) -> Watch[T]:
+    ) -> ClientWatch[T]:
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
         ADDED events. The watch resumes by itself unless it has ``timeout_seconds`` or ``buffer``. See
         ``ClientWatch``.
@@ -783,14 +783,14 @@ class Client(TypedClient):
             resource_version_match="NotOlderThan" if send_initial_events is not None else "",
         )
 
-        async def build_request() -> Request:
+        async def build_request() -> ApiRequest:
             if self._is_closed:
                 raise ClientClosedError
             resource = await self.discover(kind)
             await self._warn_of_wildcard_namespace(namespace)
             if resource.deprecation:  # this is the only warning that a server has for a watch
                 mistakes.report_server_warnings([resource.deprecation], None, self._logged_warnings)
-            return Request(
+            return ApiRequest(
                 verb="watch",
                 resource=resource,
                 namespace=namespace or "",
@@ -1104,7 +1104,7 @@ class Client(TypedClient):
 
     async def _build_pod_request(
         self, given: str | Object, namespace: str | None, subresource: str, wish: Any
-    ) -> Request:
+    ) -> ApiRequest:
         if not isinstance(given, str | Mapping) and not hasattr(given, "metadata"):
             raise TypeError(
                 f'pass a pod, its name or a string like "deployment/web", not {type(given).__name__}'

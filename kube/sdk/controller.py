@@ -30,7 +30,7 @@ from kube.sdk.client import Client
 from kube.sdk.controller_group import ControllerGroup
 from kube.sdk.reconciler import ControllerPlan, FunctionReconciler, Reconcile, WatchPredicate
 from kube.sdk.triggers import Related
-from kube.sdk.webhooks.configuration import Route, assign_paths
+from kube.sdk.webhooks.configuration import WebhookRoute, assign_paths
 from kube.sdk.webhooks.embedded import serve_in_process
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Conversion, Webhook, list_functions
@@ -319,7 +319,7 @@ class Operator:
     async def _serve_webhooks(
         self, client: Client, address: tuple[str, int] | None, cert_dir: str | os.PathLike[str] | None
     ) -> AbstractAsyncContextManager[None]:
-        found = [Route(kind, await self._find_gvr(client, kind), hook) for kind, hook in self._hooks]
+        found = [WebhookRoute(kind, await self._find_gvr(client, kind), hook) for kind, hook in self._hooks]
         routes = assign_paths(found)
         embedded = client._webhooks  # noqa: SLF001  # internal API
         if embedded is not None and address is None and cert_dir is None:
@@ -356,7 +356,7 @@ class Operator:
                     while not await _is_served(client, cls):
                         await client.clock.sleep(_DISCOVERY_SECONDS)
 
-    def _get_name(self, routes: Sequence[Route]) -> str:
+    def _get_name(self, routes: Sequence[WebhookRoute]) -> str:
         return self._name or routes[0].gvr[2]
 
 

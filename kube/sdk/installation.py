@@ -9,7 +9,7 @@ from kube.client.kinds import Kind, is_user_class, resolve_resource
 from kube.sdk.controller import Operator
 from kube.sdk.crd.definition import build_crd, get_gvr, group_versions, to_manifest
 from kube.sdk.webhooks import configuration
-from kube.sdk.webhooks.configuration import Address, Route
+from kube.sdk.webhooks.configuration import WebhookAddress, WebhookRoute
 from kube.sdk.webhooks.webhook import Conversion
 
 _INJECT_CA: Final = "cert-manager.io/inject-ca-from"
@@ -20,11 +20,11 @@ def has_webhooks(value: object) -> bool:
 
 
 def build_manifests(
-    classes: Sequence[type[CustomResource]], operators: Sequence[Operator], address: Address
+    classes: Sequence[type[CustomResource]], operators: Sequence[Operator], address: WebhookAddress
 ) -> list[dict[str, Any]]:
     """Raises TypeError for a class without a valid CRD, and LookupError for a kind that only a server knows."""
     routes = {
-        each: [Route(kind, _find_gvr(kind), hook) for kind, hook in each._hooks]  # noqa: SLF001  # internal API
+        each: [WebhookRoute(kind, _find_gvr(kind), hook) for kind, hook in each._hooks]  # noqa: SLF001  # internal API
         for each in operators
     }
     hooks = [route.hook for each in routes.values() for route in each]

@@ -27,9 +27,9 @@ from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import T
 from kube.controllers.framework.interface import Environment, Keys, Result, Watch
-from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, RECOVERY_SECONDS, Entry
+from kube.health.ledger import GRACE_SECONDS, HUNG_SECONDS, RECOVERY_SECONDS, HealthEntry
 from kube.health.locations import describe_wait
-from kube.sdk.cached_reads import Cache, CacheTransport
+from kube.sdk.cached_reads import CacheTransport, ReadCache
 from kube.sdk.call import Call
 from kube.sdk.client import Client
 from kube.sdk.hot_loops import HotLoopDetector
@@ -103,12 +103,14 @@ class FunctionReconciler:
         self._transport = CacheTransport(client.transport, caches, reads_caches=False)
         self._cached_transport = CacheTransport(client.transport, caches, reads_caches=True)
 
-    def _create_caches(self, informers: InformerFactory) -> dict[Any, dict[str, Cache]]:
-        caches: dict[Any, dict[str, Cache]] = {}
+    def _create_caches(self, informers: InformerFactory) -> dict[Any, dict[str, ReadCache]]:
+        caches: dict[Any, dict[str, ReadCache]] = {}
         for watch in self.watches():
             by_namespace = caches.setdefault(watch.kind, {})
             if not watch.label_selector:  # such an informer can't tell that an object does not exist
-                by_namespace[watch.namespace] = Cache(informers.informer(watch.kind, watch.namespace).lister)
+                by_namespace[watch.namespace] = ReadCache(
+                    informers.informer(watch.kind, watch.namespace).lister
+                )
         return caches
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -156,7 +158,7 @@ class FunctionReconciler:
             raise ValueError(f"a {plan.resource.kind} has no namespace: pass only its name")
         self._loop.call_soon_threadsafe(self._enqueue_after, f"{namespace}/{name}".lstrip("/"), 0)
 
-    def judge_calls(self, entry: Entry) -> None:
+    def judge_calls(self, entry: HealthEntry) -> None:
         now = self._loop.time()
         loop, seen_at = self._hot_loop
         if now - seen_at < RECOVERY_SECONDS:

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from kube.apimachinery.errors import ApiError
 from kube.base.logging import Logger
-from kube.client.interface import Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, Transport, WatchHandle, WatchSink
 
 T = TypeVar("T")
 
@@ -22,16 +22,16 @@ class ErrorLoggingTransport:
         self._log = log
         self._failures: dict[tuple[str, str], int] = {}
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         return await self._await_and_log_failure(request, self._inner.call(request))
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         return await self._await_and_log_failure(request, self._inner.watch(request, sink))
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _await_and_log_failure(self, request: Request, response: Awaitable[T]) -> T:
+    async def _await_and_log_failure(self, request: ApiRequest, response: Awaitable[T]) -> T:
         what = request.verb, request.resource.group_resource
         try:
             result = await response

@@ -9,17 +9,17 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
 from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
-from kube.client.interface import Request, RequestOptions, Transport
+from kube.client.interface import ApiRequest, RequestOptions, Transport
 from kube.client.resumable import PendingCalls, ResumableCall
-from kube.client.watch import T, Watch
+from kube.client.watch import ClientWatch, T
 from kube.client.watch_state import State, WatchStateMachine
 
 
-class SingleRequestWatch(Watch[T]):
+class SingleRequestWatch(ClientWatch[T]):
     def __init__(
         self,
         transport: Transport,
-        request: Callable[[], Awaitable[Request]],
+        request: Callable[[], Awaitable[ApiRequest]],
         buffer: int | None,
         resource_version: str,
         pending: PendingCalls,
@@ -40,20 +40,20 @@ class SingleRequestWatch(Watch[T]):
         await self._attempt.aclose()
 
 
-class ResumingWatch(Watch[T]):
+class ResumingWatch(ClientWatch[T]):
     """Sends the requests of a ``WatchStateMachine``. A caller's timeout may cancel a read at any await."""
 
     def __init__(
         self,
         transport: Transport,
-        request: Callable[[], Awaitable[Request]],
+        request: Callable[[], Awaitable[ApiRequest]],
         options: RequestOptions,
         pending: PendingCalls,
     ) -> None:
         self._machine = WatchStateMachine(options)
         super().__init__(transport, request, None, self._machine.position)
         self._build_request = request
-        self._stream: Watch[T] | None = None
+        self._stream: ClientWatch[T] | None = None
         self._attempt = ResumableCall[None](pending)
         self._retry_at = 0.0
         self._closing = asyncio.Event()
@@ -104,7 +104,9 @@ class ResumingWatch(Watch[T]):
         if machine.state is State.LIST:
             listing = replace(request, verb="list", options=machine.build_list_options())
             self._events.extend(machine.on_listed(await self._transport.call(listing)))
-        stream = Watch[T](self._transport, replace(request, options=machine.build_watch_options()), None)
+        stream = ClientWatch[T](
+            self._transport, replace(request, options=machine.build_watch_options()), None
+        )
         await stream.start()
         self._stream = stream
         machine.on_stream_accepted()

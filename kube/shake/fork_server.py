@@ -48,7 +48,7 @@ class NamespaceError(Exception):
     """Linux does not allow this process to create a network namespace."""
 
 
-class Reply(NamedTuple):
+class WorkerReply(NamedTuple):
     """A worker sends any number of unfinished runs, and then one execution or exception."""
 
     value: RecordedRun | Execution | Exception
@@ -58,7 +58,7 @@ class Reply(NamedTuple):
     """The modules that the worker had to import."""
 
 
-def encode_message(message: Job | Reply) -> bytes:
+def encode_message(message: Job | WorkerReply) -> bytes:
     data = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
     return len(data).to_bytes(8) + data
 
@@ -130,12 +130,12 @@ class _Worker:
         self._network: IsolatedNetwork | None = None
         self._peak_memory = 0
 
-    def run(self, job: Job) -> Reply:
+    def run(self, job: Job) -> WorkerReply:
         try:
             if job.cluster_ranges is not None:
                 self._network = IsolatedNetwork(job.cluster_ranges)
         except OSError as error:
-            return Reply(NamespaceError(error.strerror))
+            return WorkerReply(NamespaceError(error.strerror))
         imported = set(sys.modules)
         try:
             # Not asyncio.Runner: when it restores the signal handler, Python 3.11 formats the whole result.
@@ -148,7 +148,7 @@ class _Worker:
         finally:
             _kill_descendants()
         usage = ResourceUsage(cpu_seconds=sum(os.times()[:4]), memory_bytes=self._peak_memory)
-        return Reply(value, self._list_unreached(), usage, sys.modules.keys() - imported)
+        return WorkerReply(value, self._list_unreached(), usage, sys.modules.keys() - imported)
 
     async def _run_until_cancelled(self, job: Job) -> Execution:
         loop, task = asyncio.get_running_loop(), asyncio.current_task()
@@ -181,7 +181,7 @@ class _Worker:
 
     def _send_unfinished_run(self, run: RecordedRun) -> None:
         self._connection.sendall(
-            encode_message(Reply(self._add_network_evidence(run), self._list_unreached()))
+            encode_message(WorkerReply(self._add_network_evidence(run), self._list_unreached()))
         )
 
     async def _sample_memory(self) -> None:

@@ -24,7 +24,7 @@ from kube.base.process.child import Process, start_process
 from kube.base.process.pids import descendants, kill_all, kill_group
 from kube.base.process.thread_states import ThreadMonitor
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import Request, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, WatchHandle, WatchSink
 from kube.client.isolation import CopyingTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
@@ -198,13 +198,13 @@ class _KillableTransport(LocalTransport):
 
     is_cut = False
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if request.verb in WRITES:
             await asyncio.sleep(_SIMULATED_WRITE_LATENCY_SECONDS)
         await self._raise_if_killed()
         return await super().call(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         await self._raise_if_killed()
         return await super().watch(request, sink)
 

@@ -26,7 +26,7 @@ from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
-from kube.client.interface import Patch, Request, WatchSink
+from kube.client.interface import ApiRequest, Patch, WatchSink
 from kube.cluster.cluster import Cluster
 from kube.shake.core.backoff import find_failing_reconciles
 from kube.shake.core.connections import build_address_finder
@@ -410,7 +410,7 @@ class RequestInterceptor:
         self._injection.start_holding_watch_events(kind)
         return inf
 
-    async def _serve_stale_list(self, request: Request) -> Any:
+    async def _serve_stale_list(self, request: ApiRequest) -> Any:
         revision = str(self._injection.old_revision)
         options = replace(request.options, resource_version=revision, resource_version_match="Exact", limit=0)
         self._injection.start_holding_watch_events(request.resource.kind)
@@ -443,7 +443,7 @@ def _format_permission(request: LoggedRequest) -> str:
     return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
 
 
-def _has_resource_version_precondition(request: Request) -> bool:
+def _has_resource_version_precondition(request: ApiRequest) -> bool:
     if isinstance(request.body, Patch):
         return _RESOURCE_VERSION_PATTERN.search(request.body.data) is not None
     return request.verb == "update" and bool(request.body.metadata.resource_version)

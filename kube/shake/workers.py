@@ -21,7 +21,7 @@ from kube.shake.settings import ShakeSetupError
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.shake.fork_server import Job, NamespaceError, Reply, encode_message  # noqa: E402  # must follow the platform check
+from kube.shake.fork_server import Job, NamespaceError, WorkerReply, encode_message  # noqa: E402  # must follow the platform check
 from kube.shake.isolation import Destination, is_reachable_from_host  # noqa: E402  # must follow the platform check
 
 _SERVER_CODE: Final = (
@@ -107,7 +107,7 @@ class WorkerPool:
             writer.write(message)
             while True:
                 size = int.from_bytes(await reader.readexactly(8))
-                reply: Reply = pickle.loads(await reader.readexactly(size))  # noqa: S301  # from a child
+                reply: WorkerReply = pickle.loads(await reader.readexactly(size))  # noqa: S301  # from a child
                 self._modules.update(reply.modules)
                 await self._check_destinations(reply.unreached)
                 if not isinstance(reply.value, RecordedRun):

@@ -19,7 +19,7 @@ from kube.store.front import StoreFrontend
 from kube.store.kv import KeyValue, Store, prefix_end
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import KVSnapshot
-from kube.store.raft.messages import ConfState, HardState, Snapshot
+from kube.store.raft.messages import ConfState, HardState, RaftSnapshot
 
 _REGISTRY_KEY_PREFIX: Final = b"/registry/"
 _ENCRYPTED_VALUE_PREFIX: Final = b"k8s:enc:"
@@ -67,7 +67,7 @@ def load_keys(
     """Loads keys and leases into a new store as they are, without encrypting or checking them."""
     state = StateSnapshot(KVSnapshot(revision, revision, revision, keys), leases)
     for replica in front.all_replicas():
-        replica.storage.apply_snapshot(Snapshot(1, 1, ConfState(front.voters), state))
+        replica.storage.apply_snapshot(RaftSnapshot(1, 1, ConfState(front.voters), state))
         replica.storage.save(HardState(term=1, commit=1), [], must_sync=False)
 
 

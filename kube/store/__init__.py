@@ -34,12 +34,12 @@ if TYPE_CHECKING:
         SlowWatcherError,
         StoppedError,
         StoreError,
+        StoreErrorCode,
         TooManyOpsError,
         TooManyRequestsError,
         ValueProvidedError,
         WatchCanceledError,
     )
-    from kube.store.errors import Code as StoreErrorCode
     from kube.store.kv import (
         Compare,
         CompareResult,
@@ -115,7 +115,7 @@ else:
         "Store": "kube.store.kv",
         "StoreClient": "kube.store.client",
         "StoreError": "kube.store.errors",
-        "StoreErrorCode": "kube.store.errors:Code",
+        "StoreErrorCode": "kube.store.errors",
         "StoreStatus": "kube.store.kv",
         "TooManyOpsError": "kube.store.errors",
         "TooManyRequestsError": "kube.store.errors",

@@ -18,7 +18,7 @@ import msgspec
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateSnapshot
 from kube.store.kv import KeyValue
-from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfState, Entry, Snapshot
+from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfState, Entry, RaftSnapshot
 from kube.store.repair import decode_or_repair
 from kube.store.requests import Request
 
@@ -132,7 +132,7 @@ _decode_head = partial(decode_or_repair, msgspec.msgpack.Decoder(SnapshotHeaderC
 _decode_piece = partial(decode_or_repair, msgspec.msgpack.Decoder(list[KeyValue]))
 
 
-def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Iterator[bytes]:
+def encode_snapshot(snapshot: RaftSnapshot, piece_bytes: int = PIECE_BYTES) -> Iterator[bytes]:
     """Yields the chunks of a snapshot, encoding each one lazily.
 
     Raises CodecError for a snapshot whose data is neither a StateSnapshot nor None.
@@ -196,7 +196,7 @@ class SnapshotDecoder:
             ]
         self._key_values.append(key_values)
 
-    def finish(self) -> Snapshot:
+    def finish(self) -> RaftSnapshot:
         """Returns the snapshot. Raises CodecError if the number of key-value pairs does not match the header."""
         head = self.head
         if head is None:
@@ -205,14 +205,14 @@ class SnapshotDecoder:
         if found != self._expected:
             raise CodecError(f"it contains {found} key-value pairs instead of {self._expected}")
         if head.state is None:
-            return Snapshot(head.index, head.term, head.conf)
+            return RaftSnapshot(head.index, head.term, head.conf)
         every = chain.from_iterable(self._key_values)
         changes = tuple(islice(every, head.counts[0]))
         bases = tuple(every)
         state = head.state
         kv = msgspec.structs.replace(state.kv, bases=bases, changes=changes)
         data = msgspec.structs.replace(state, kv=kv)
-        return Snapshot(head.index, head.term, head.conf, data)
+        return RaftSnapshot(head.index, head.term, head.conf, data)
 
 
 def _intern_key_value(known: dict[tuple[bytes, int], KeyValue], kv: KeyValue) -> KeyValue:

@@ -10,7 +10,7 @@ from typing import ClassVar
 from kube.base.errors import PicklableError
 
 
-class Code(IntEnum):
+class StoreErrorCode(IntEnum):
     """The gRPC status codes that etcd returns (grpc.io, "Status codes and their use")."""
 
     CANCELLED = 1
@@ -43,7 +43,7 @@ class Code(IntEnum):
 class StoreError(PicklableError):
     """The store rejected a request or failed to execute it."""
 
-    code: ClassVar[Code] = Code.UNAVAILABLE
+    code: ClassVar[StoreErrorCode] = StoreErrorCode.UNAVAILABLE
     """The gRPC status code that etcd returns for this error."""
     message: ClassVar[str] = "etcdserver: unavailable"
     """The message that etcd returns for this error."""
@@ -58,7 +58,7 @@ class StoreError(PicklableError):
 class CompactedError(StoreError):
     """The requested revision is older than ``compact_revision``, the oldest that can be read."""
 
-    code = Code.OUT_OF_RANGE
+    code = StoreErrorCode.OUT_OF_RANGE
     message = "etcdserver: mvcc: required revision has been compacted"
 
     revision: int
@@ -71,7 +71,7 @@ class CompactedError(StoreError):
 class FutureRevisionError(StoreError):
     """The requested ``revision`` is newer than the store's ``current_revision``."""
 
-    code = Code.OUT_OF_RANGE
+    code = StoreErrorCode.OUT_OF_RANGE
     message = "etcdserver: mvcc: required revision is a future revision"
 
     revision: int
@@ -83,7 +83,7 @@ class FutureRevisionError(StoreError):
 class EmptyKeyError(StoreError):
     """The request's key is empty."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: key is not provided"
 
 
@@ -91,7 +91,7 @@ class EmptyKeyError(StoreError):
 class DuplicateKeyError(StoreError):
     """A txn writes ``key`` twice."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: duplicate key given in txn request"
 
     key: bytes
@@ -102,7 +102,7 @@ class DuplicateKeyError(StoreError):
 class KeyNotFoundError(StoreError):
     """A put with ``ignore_value`` or ``ignore_lease`` refers to a key that does not exist."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: key not found"
 
     key: bytes
@@ -112,14 +112,14 @@ class KeyNotFoundError(StoreError):
 class ValueProvidedError(StoreError):
     """A put specifies both a value and ``ignore_value``."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: value is provided"
 
 
 class LeaseProvidedError(StoreError):
     """A put specifies both a lease and ``ignore_lease``."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: lease is provided"
 
 
@@ -127,7 +127,7 @@ class LeaseProvidedError(StoreError):
 class TooManyOpsError(StoreError):
     """A transaction has too many conditions or operations."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: too many operations in txn request"
 
     count: int
@@ -140,7 +140,7 @@ class TooManyOpsError(StoreError):
 class RequestTooLargeError(StoreError):
     """The request exceeds the store's size limit."""
 
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: request is too large"
 
     size: int
@@ -152,7 +152,7 @@ class RequestTooLargeError(StoreError):
 class TooManyRequestsError(StoreError):
     """Too many proposals are waiting to be committed."""
 
-    code = Code.RESOURCE_EXHAUSTED
+    code = StoreErrorCode.RESOURCE_EXHAUSTED
     message = "etcdserver: too many requests"
 
 
@@ -160,7 +160,7 @@ class TooManyRequestsError(StoreError):
 class LeaseNotFoundError(StoreError):
     """The lease has expired, was revoked, or never existed."""
 
-    code = Code.NOT_FOUND
+    code = StoreErrorCode.NOT_FOUND
     message = "etcdserver: requested lease not found"
 
     lease: int
@@ -171,7 +171,7 @@ class LeaseNotFoundError(StoreError):
 class LeaseExistsError(StoreError):
     """A lease with the requested ID exists already."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: lease already exists"
 
     lease: int
@@ -182,7 +182,7 @@ class LeaseExistsError(StoreError):
 class LeaseTTLTooLargeError(StoreError):
     """The requested lease TTL (``ttl``, in seconds) exceeds the maximum."""
 
-    code = Code.OUT_OF_RANGE
+    code = StoreErrorCode.OUT_OF_RANGE
     message = "etcdserver: too large lease TTL"
 
     ttl: int
@@ -221,7 +221,7 @@ class NoLeaderError(StoreError):
 class NotLeaderError(StoreError):
     """The request needs the leader, but this member is not the leader."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: not leader"
 
     leader: int = 0
@@ -258,7 +258,7 @@ class StoppedError(StoreError):
 class WatchCanceledError(StoreError):
     """The watch was canceled by the client or by the store."""
 
-    code = Code.CANCELLED
+    code = StoreErrorCode.CANCELLED
     message = "etcdserver: watch canceled"
 
 
@@ -266,7 +266,7 @@ class WatchCanceledError(StoreError):
 class SlowWatcherError(StoreError):
     """The buffer of a watch is full. All events below ``resume_revision`` were delivered."""
 
-    code = Code.RESOURCE_EXHAUSTED
+    code = StoreErrorCode.RESOURCE_EXHAUSTED
     message = "etcdserver: watch buffer is full"
 
     resume_revision: int
@@ -277,7 +277,7 @@ class SlowWatcherError(StoreError):
 class CorruptError(StoreError):
     """The store's data is corrupt. ``detail`` describes the problem."""
 
-    code = Code.DATA_LOSS
+    code = StoreErrorCode.DATA_LOSS
     message = "etcdserver: corrupt cluster"
 
     detail: str
@@ -290,7 +290,7 @@ class CorruptError(StoreError):
 class NoSpaceError(StoreError):
     """The keyspace exceeds its quota, or the disk is full. Reads succeed, but requests that add data fail."""
 
-    code = Code.RESOURCE_EXHAUSTED
+    code = StoreErrorCode.RESOURCE_EXHAUSTED
     message = "etcdserver: mvcc: database space exceeded"
 
 
@@ -309,7 +309,7 @@ class DiskFullError(NoSpaceError):
 class BadLeaderTransfereeError(StoreError):
     """Leadership can't be transferred to the member ``target``, because it is not a voter or is already the leader."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: bad leader transferee"
 
     target: int
@@ -325,7 +325,7 @@ class UnhealthyClusterError(StoreError):
 class NotEnoughStartedMembersError(StoreError):
     """The membership change was rejected, because the members that have started would be too few for a quorum."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: re-configuration failed due to not enough started members"
 
 
@@ -335,41 +335,41 @@ class _MemberError(StoreError):
 
 
 class MemberNotFoundError(_MemberError):
-    code = Code.NOT_FOUND
+    code = StoreErrorCode.NOT_FOUND
     message = "etcdserver: member not found"
 
 
 class MemberExistsError(_MemberError):
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: member ID already exist"
 
 
 class MemberNotLearnerError(_MemberError):
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: can only promote a learner member"
 
 
 class LearnerNotReadyError(_MemberError):
     """The learner's log is still behind the leader's."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: can only promote a learner member which is in sync with leader"
 
 
 class TooManyLearnersError(StoreError):
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: too many learner members in cluster"
 
 
 class PeerURLExistsError(StoreError):
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = "etcdserver: Peer URLs already exists"
 
 
 class FixedMembersError(StoreError):
     """Membership can't be changed, because all members run in one process."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
     message = (
         "etcdserver: the members of this store share one process and cannot be changed; "
         "run each as `kube store member` to change them"
@@ -377,5 +377,5 @@ class FixedMembersError(StoreError):
 
 
 class BadMemberURLsError(StoreError):
-    code = Code.INVALID_ARGUMENT
+    code = StoreErrorCode.INVALID_ARGUMENT
     message = "etcdserver: given member URLs are invalid"

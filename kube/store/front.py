@@ -50,7 +50,7 @@ from kube.store.requests import (
     request_size,
 )
 from kube.store.subscriptions import Subscriptions
-from kube.store.transport import Transport
+from kube.store.transport import RaftTransport
 
 if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
@@ -113,7 +113,7 @@ class StoreFrontend(MemberObserver, ABC):
         config: StoreConfig,
         clock: Clock,
         rng: random.Random,
-        transport: Transport,
+        transport: RaftTransport,
         directory: "StoreDirectory | None",
         replicas: Iterable[MemberWithStorage],
         cluster_id: int,

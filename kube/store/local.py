@@ -43,7 +43,7 @@ from kube.store.kv import (
 )
 from kube.store.lease import minimum_lease_ttl
 from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.replicas import InProcessFrontend
 from kube.store.requests import (
     AlarmAction,
@@ -56,7 +56,7 @@ from kube.store.requests import (
     check_put,
 )
 from kube.store.subscriptions import Subscription, create_stream
-from kube.store.transport import Transport
+from kube.store.transport import RaftTransport
 
 if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
@@ -78,7 +78,7 @@ class LocalStore(StoreClient):
         config: StoreConfig,
         clock: Clock,
         rng: random.Random,
-        transport: Transport | None = None,
+        transport: RaftTransport | None = None,
         directory: "StoreDirectory | None" = None,
         *,
         front: StoreFrontend | None = None,
@@ -314,7 +314,7 @@ class LocalStore(StoreClient):
             _log.warning(Advice("alarm is no longer active"), member=each.member, alarm=each.type.name)
         return disarmed
 
-    async def state(self) -> Snapshot:
+    async def state(self) -> RaftSnapshot:
         """Returns a Raft snapshot that contains every write acknowledged before this call.
 
         The snapshot shares its data with the store instead of copying it.
@@ -322,7 +322,7 @@ class LocalStore(StoreClient):
         if self._deferred is not None:
             await self._deferred.before_access(b"\0", b"\0")
         member = self.front.get_linearizable_member_nowait() or await self.front.wait_for_readable_member()
-        return Snapshot(
+        return RaftSnapshot(
             member.applied_index, member.applied_term, member.node.conf_state, member.machine.snapshot()
         )
 

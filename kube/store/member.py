@@ -34,14 +34,14 @@ from kube.store.raft.messages import (
     ConfChange,
     Entry,
     InstallSnapshot,
+    RaftSnapshot,
     ReadState,
-    Snapshot,
 )
 from kube.store.raft.raft import ProposalDroppedError, Raft, Role
 from kube.store.raft.rawnode import RawNode, Ready
 from kube.store.raft.storage import StableStorage
 from kube.store.requests import LeaseRevokeRequest, only_removes_data, request_size
-from kube.store.transport import Delivery, PeerUnreachable, SnapshotDeliveryReport, Transport
+from kube.store.transport import Delivery, PeerUnreachable, RaftTransport, SnapshotDeliveryReport
 from kube.store.wal.syncer import Syncer
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ class MemberObserver(Protocol):
         return
 
 
-def _is_large_snapshot(snapshot: Snapshot) -> bool:
+def _is_large_snapshot(snapshot: RaftSnapshot) -> bool:
     """Returns whether the snapshot is so large that it must be restored incrementally, to let other tasks run."""
     data = snapshot.data
     return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORE_BATCH_SIZE
@@ -236,7 +236,7 @@ class Member:
         config: MemberConfig,
         storage: StableStorage,
         *,
-        transport: Transport,
+        transport: RaftTransport,
         proposals: PendingProposals,
         observer: MemberObserver,
         clock: Clock,
@@ -298,7 +298,7 @@ class Member:
             handlers[InstallSnapshot] = self._install_snapshot_unless_disk_full
         return handlers
 
-    def _restore_incrementally(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
+    def _restore_incrementally(self, snapshot: RaftSnapshot) -> Generator[None, None, StateMachine]:
         now, min_ttl = self._clock.monotonic, self.config.min_lease_ttl
         if isinstance(snapshot.data, StateSnapshot):
             return (
@@ -483,7 +483,7 @@ class Member:
             self._apply_committed_entries(synced)
         return replace(ready, messages=unsent, committed=ready.committed[len(synced) :])
 
-    def _restore_leader_snapshot(self, snapshot: Snapshot) -> Generator[None, None, StateMachine]:
+    def _restore_leader_snapshot(self, snapshot: RaftSnapshot) -> Generator[None, None, StateMachine]:
         """Yields between the batches of a large snapshot. The old state machine stays in use meanwhile."""
         batches = self._restore_incrementally(snapshot)
         if _is_large_snapshot(snapshot):
@@ -553,7 +553,7 @@ class Member:
         for _, error in failures:
             self._observer.on_watch_sink_failed(error)
 
-    def _install_raft_snapshot(self, snapshot: Snapshot, restored: StateMachine) -> None:
+    def _install_raft_snapshot(self, snapshot: RaftSnapshot, restored: StateMachine) -> None:
         self.machine = restored
         self.applied_index, self.applied_term = snapshot.index, snapshot.term
         self._snapshot_due = snapshot.index  # this frees the files that the snapshot has made obsolete
@@ -566,7 +566,7 @@ class Member:
             return  # nothing to compact: the log is long only because its entries are uncommitted
         conf = self.node.conf_state
         state = self.machine.snapshot()
-        self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, state))
+        self.storage.save_snapshot(RaftSnapshot(index, self.applied_term, conf, state))
         if self._disk is not None:
             versions = len(state.kv.bases) + len(state.kv.changes)
             self._disk.reclaim_disk_space(self.machine.kv.size + versions * VERSION_BYTES)

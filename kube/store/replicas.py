@@ -21,7 +21,7 @@ from kube.store.proposals import PendingProposal
 from kube.store.quiescence import IdleRaftTickPauser
 from kube.store.raft.config import Config
 from kube.store.raft.storage import MemoryStorage, StableStorage, get_log_position
-from kube.store.transport import InProcessTransport, Transport
+from kube.store.transport import InProcessTransport, RaftTransport
 
 if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
@@ -45,7 +45,7 @@ class InProcessFrontend(StoreFrontend):
         config: StoreConfig,
         clock: Clock,
         rng: random.Random,
-        transport: Transport | None = None,
+        transport: RaftTransport | None = None,
         directory: "StoreDirectory | None" = None,
         *,
         deferred: DeferredWrites | None = None,

@@ -30,7 +30,7 @@ Inbox: TypeAlias = Callable[[Delivery], bool]
 """Accepts a message without blocking. Returns False if the inbox is full."""
 
 
-class Transport(Protocol):
+class RaftTransport(Protocol):
     def attach(self, member: int, inbox: Inbox) -> None:
         """Delivers future messages for ``member`` to ``inbox``."""
         ...

@@ -11,7 +11,7 @@ from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
 from kube.simulation.loop import VirtualTimeLoop
-from kube.simulation.network.hosts import Process, find_process
+from kube.simulation.network.hosts import SimulatedProcess, find_process
 from kube.simulation.scope import is_user_code
 
 _RETRIEVAL_SECONDS: Final = 0.01
@@ -36,7 +36,7 @@ class FailedTasks:
         self._test_task = asyncio.current_task(loop)
         """What it calls directly, such as a framework's test client, is no background work."""
         self._logged: list[Exception] = []
-        self._failed: dict[asyncio.Future[Any], Process | None] = {}
+        self._failed: dict[asyncio.Future[Any], SimulatedProcess | None] = {}
         self._own_errors: dict[int, BaseException] = {}
         """The exceptions of the test's own tasks, handled or not, by ``id``."""
         self._unhandled: list[BaseException] = []
@@ -58,7 +58,7 @@ class FailedTasks:
         future.add_done_callback(partial(self._on_done, creator, is_started_by_test), context=self._context)
 
     def _on_done(
-        self, creator: Process | None, is_started_by_test: bool, future: asyncio.Future[Any]
+        self, creator: SimulatedProcess | None, is_started_by_test: bool, future: asyncio.Future[Any]
     ) -> None:
         error: BaseException | None = future._exception  # noqa: SLF001  # exception() would mark it as retrieved
         if error is None:
@@ -70,7 +70,7 @@ class FailedTasks:
         elif is_started_by_test or _has_passed_user_code(error):
             self._own_errors[id(error)] = error
 
-    def _add_to_timeline(self, future: asyncio.Future[Any], process: Process) -> None:
+    def _add_to_timeline(self, future: asyncio.Future[Any], process: SimulatedProcess) -> None:
         if (error := _peek_at_exception(future)) is not None:
             process.record_exception(error)
 

@@ -31,10 +31,16 @@ from kube.kubelet.node.runtime_helper import iter_simulated_mounts, iter_statica
 from kube.kubelet.programs.unsupported import list_unsupported_fields
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
-from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
+from kube.why.evidence import PodEvidence, WhyFinding, event_last_seen_time
 from kube.why.findings import collect_findings
 from kube.why.secrets import collect_strings_to_redact, redact
-from kube.why.workloads import KINDS, Workload, add_service_findings, explain_workload, find_workload_resource
+from kube.why.workloads import (
+    KINDS,
+    WorkloadAnswer,
+    add_service_findings,
+    explain_workload,
+    find_workload_resource,
+)
 
 if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
@@ -64,7 +70,7 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     """The AGE column of ``kubectl get pods``."""
     node: str
     """The name of the pod's node, or an empty string if the pod is not scheduled."""
-    findings: tuple[Finding, ...]
+    findings: tuple[WhyFinding, ...]
     """The reasons for the pod's state, root cause first. Empty if the pod is healthy."""
     decision: SchedulingDecision | None
     """Why the pod is on its node, or why no node fits. None if the pod is gated or the necessary objects
@@ -84,16 +90,16 @@ class PodAnswer(Struct, frozen=True, rename="camel"):
     """What the pod asks for, and its coroutines or host programs don't get."""
 
 
-class Answer(Struct, frozen=True, rename="camel"):
+class WhyAnswer(Struct, frozen=True, rename="camel"):
     """The data behind the output of ``kube why``."""
 
     pod: PodAnswer | None
     """The explanation for the pod, or None if there is no pod."""
-    workload: Workload | None = None
+    workload: WorkloadAnswer | None = None
     """The workload, if the user asked about one instead of a pod. The ``pod`` field then explains one of its
     pods, if it has any.
     """
-    deleted: tuple[Finding, ...] = ()
+    deleted: tuple[WhyFinding, ...] = ()
     """If the pod has been deleted, the reasons why."""
 
 
@@ -106,7 +112,7 @@ async def why(
     read_log: ReadLog | None = None,
     configuration: "SchedulerConfiguration | None" = None,
     decide: bool = True,
-) -> Answer:
+) -> WhyAnswer:
     """Explains a pod, or a workload named as in kubectl (``deployment/web``). Raises ApiError.
 
     If ``decide`` is true, the scheduling decision is replayed, which requires reading all nodes and pods.
@@ -116,13 +122,13 @@ async def why(
     now = SystemClock().now() if now is None else now
     namespace = namespace or client.namespace
     resource, name = await _resolve_name(client, name, namespace)
-    found: Workload | None = None
+    found: WorkloadAnswer | None = None
     if resource.kind == "Pod":
         try:
             pod: Pod | None = await client.get(Pod, name, namespace=namespace)
         except ApiError as error:
             if is_not_found(error) and (known := await explain_deletion(client, name, namespace, now)):
-                return Answer(None, deleted=known)
+                return WhyAnswer(None, deleted=known)
             everything = (resource, *(client.resources.resolve(kind)[0] for kind in KINDS))
             raise await _add_not_found_hint(client, everything, name, namespace, error) from None
     else:
@@ -132,7 +138,7 @@ async def why(
             raise await _add_not_found_hint(client, (resource,), name, namespace, error) from None
         found = await add_service_findings(client, found)
     explain = partial(explain_scheduling, client, configuration=configuration) if decide else None
-    return Answer(None if pod is None else await _explain_pod(client, pod, now, read_log, explain), found)
+    return WhyAnswer(None if pod is None else await _explain_pod(client, pod, now, read_log, explain), found)
 
 
 async def _add_not_found_hint(
@@ -259,7 +265,7 @@ def _has_started_without_program(pod: Pod, programs: Sequence[str]) -> bool:
     )
 
 
-def _describe_rewriting(evidence: PodEvidence, findings: Sequence[Finding]) -> Iterator[str]:
+def _describe_rewriting(evidence: PodEvidence, findings: Sequence[WhyFinding]) -> Iterator[str]:
     for container in all_containers(evidence.pod.spec):
         for reason in (
             "Rewritten",
@@ -307,7 +313,9 @@ def _iter_commands_not_run(pod: Pod) -> Iterator[str]:
                 yield container.name
 
 
-async def _redact_findings(client: TypedClient, pod: Pod, found: tuple[Finding, ...]) -> tuple[Finding, ...]:
+async def _redact_findings(
+    client: TypedClient, pod: Pod, found: tuple[WhyFinding, ...]
+) -> tuple[WhyFinding, ...]:
     """Redacts the values of the pod's Secrets, because findings quote the output of containers and probes."""
     secrets = []
     for name in sorted(set(filter(None, pod_secret_names(pod)))) if found else ():

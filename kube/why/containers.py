@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Container, ContainerStateWaiting, ContainerSt
 from kube.apimachinery.meta.accessor import find_condition, has_condition
 from kube.cri.simulated.behaviour import NO_PROGRAM, has_readiness_annotation
 from kube.why.ended import describe_termination
-from kube.why.evidence import Finding, PodEvidence
+from kube.why.evidence import PodEvidence, WhyFinding
 
 _MISSING_OBJECT_PATTERN: Final = re.compile(
     r'(secret|configmap|persistentvolumeclaim) "([^"]+)" not found', re.IGNORECASE
@@ -41,7 +41,7 @@ _ADVICE_BY_WAITING_REASON: Final = {
 }  # fmt: skip
 
 
-def explain_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_not_ready(evidence: PodEvidence) -> Iterator[WhyFinding]:
     pod = evidence.pod
     if not pod.spec.node_name or is_pod_terminal(pod) or is_pod_ready(pod):
         return
@@ -71,7 +71,7 @@ def explain_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
     yield from _explain_readiness_gates(pod)
 
 
-def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_restarts(evidence: PodEvidence) -> Iterator[WhyFinding]:
     """Yields findings for running containers that have restarted. ``explain_not_ready`` covers containers
     that are not running.
     """
@@ -86,7 +86,7 @@ def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
             when = _format_repeat_count(status.restart_count)
             if end.finished_at:
                 when += f", the last time {format_time_since(end.finished_at, evidence.now)} ago"
-            yield Finding(
+            yield WhyFinding(
                 "Restarted",
                 f"The container {container.name} has restarted {when}: {text}.",
                 advice,
@@ -94,7 +94,7 @@ def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
             )
 
 
-def explain_process_warnings(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_process_warnings(evidence: PodEvidence) -> Iterator[WhyFinding]:
     """A process may not need a port or an address, so these are possible causes only if it does not work."""
     for container, status in _containers_with_status(evidence.pod):
         if status is None or status.ready or evidence.pod.status.phase == "Succeeded":
@@ -103,18 +103,18 @@ def explain_process_warnings(evidence: PodEvidence) -> Iterator[Finding]:
         skipped = evidence.find_last_event("Rewritten", container=container.name, text="Not rewritten")
         for event in filter(None, (in_use, skipped)):
             age = format_time_since(event.last_timestamp, evidence.now)
-            yield Finding(
+            yield WhyFinding(
                 event.reason, f"The container {container.name} got a warning {age} ago: {event.message}"
             )
 
 
-def explain_node_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_node_not_ready(evidence: PodEvidence) -> Iterator[WhyFinding]:
     """Yields a finding if the pod's node is not ready."""
     name, node = evidence.pod.spec.node_name, evidence.node
     if node is not None and not is_node_ready(node):
         condition = find_condition(node.status.conditions, "Ready")
         why = f": {condition.message}" if condition is not None and condition.message else "."
-        yield Finding(
+        yield WhyFinding(
             "NodeNotReady",
             f"Its node {name} is not ready{why}",
             f"If the machine is gone for good, run: kubectl delete node {name}",
@@ -132,7 +132,7 @@ def _containers_with_status(pod: Pod) -> Iterator[tuple[Container, ContainerStat
 
 def _explain_unready_container(
     evidence: PodEvidence, container: Container, status: ContainerStatus
-) -> Finding | None:
+) -> WhyFinding | None:
     """Returns why the container keeps the pod from being ready, or None if it does not."""
     state, name = status.state, container.name
     is_init = container in evidence.pod.spec.init_containers
@@ -145,12 +145,12 @@ def _explain_unready_container(
             return None
         text, advice = describe_termination(evidence, container, state.terminated)
         reason = state.terminated.reason or "Error"
-        return Finding(
+        return WhyFinding(
             reason, f"The container {name} does not run: {text}.", advice, evidence.logs.get(name, ())
         )
     if is_init and not is_restartable_init_container(container):
         started = state.running.started_at if state.running is not None else None
-        return Finding(
+        return WhyFinding(
             "PodInitializing",
             f"The init container {name} has been running for {format_time_since(started, evidence.now)}. The others start after "
             "it.",
@@ -163,25 +163,25 @@ def _explain_unready_container(
         return None
     is_scripted = has_readiness_annotation(evidence.pod.metadata.annotations, name)
     why = ": the annotations of the simulated pod say so." if is_scripted else "."
-    return Finding("NotReady", f"The container {name} is not ready{why}")
+    return WhyFinding("NotReady", f"The container {name} is not ready{why}")
 
 
 def _explain_waiting_container(
     evidence: PodEvidence, container: Container, status: ContainerStatus, waiting: ContainerStateWaiting
-) -> Finding:
+) -> WhyFinding:
     name, reason = container.name, waiting.reason
     end = status.last_state.terminated
     if reason == "CrashLoopBackOff" and end is not None:
         text, advice = describe_termination(evidence, container, end)
         text = f"The container {name} has restarted {_format_repeat_count(status.restart_count)} and exits each time. Last time, {text}."
-        return Finding(reason, text, advice, evidence.logs.get(name, ()))
+        return WhyFinding(reason, text, advice, evidence.logs.get(name, ()))
     if status not in find_broken_containers(evidence.pod):
         return _explain_container_creating(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
     advice = _missing_object_advice(said) or _ADVICE_BY_WAITING_REASON.get(reason, "")
     if NO_PROGRAM in said:  # no registry was asked
-        return Finding(reason, text)
+        return WhyFinding(reason, text)
     if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
         if _node_has_image(evidence, container.image):
             text += (
@@ -191,7 +191,7 @@ def _explain_waiting_container(
             advice = "To run the node's image, create the pod again with imagePullPolicy: IfNotPresent."
         else:  # the node may have the image anyway, because node.status.images is incomplete and can be stale
             advice += " An image that was imported to the node needs imagePullPolicy: IfNotPresent."
-    return Finding(reason, text, advice)
+    return WhyFinding(reason, text, advice)
 
 
 def _node_has_image(evidence: PodEvidence, image: str) -> bool:
@@ -202,16 +202,16 @@ def _node_has_image(evidence: PodEvidence, image: str) -> bool:
     return any(whole in each.names for each in evidence.node.status.images)
 
 
-def _explain_container_creating(evidence: PodEvidence, otherwise: str) -> Finding:
+def _explain_container_creating(evidence: PodEvidence, otherwise: str) -> WhyFinding:
     """Returns why the pod's containers have not been created yet."""
     event = evidence.find_last_event(*SETUP_FAILURE_REASONS, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":
-        return Finding("ContainerCreating", otherwise)
+        return WhyFinding("ContainerCreating", otherwise)
     # pulling starts after volume and sandbox setup, so earlier failures are over
     if event.reason == "Pulling":
-        return Finding("ContainerCreating", f"{otherwise} {event.message}.")
+        return WhyFinding("ContainerCreating", f"{otherwise} {event.message}.")
     said = event.message.strip()
-    return Finding(
+    return WhyFinding(
         event.reason, f"The pod can't start: {_ensure_trailing_period(said)}", _missing_object_advice(said)
     )
 
@@ -227,10 +227,12 @@ def _missing_object_advice(message: str) -> str:
     return f"Create the {_KIND_BY_LOWERCASE_NAME[found[1].lower()]} {found[2]}. The pod then starts automatically."
 
 
-def _explain_probe_failure(evidence: PodEvidence, container: Container, kind: str, probe: Probe) -> Finding:
+def _explain_probe_failure(
+    evidence: PodEvidence, container: Container, kind: str, probe: Probe
+) -> WhyFinding:
     event = evidence.find_last_event("Unhealthy", container=container.name, text=f"{kind.capitalize()} probe")
     does = "has not succeeded yet." if event is None else f"fails: {event.message.strip()}"
-    return Finding(
+    return WhyFinding(
         "Unhealthy",
         f"The container {container.name} runs, but its {kind} probe ({_describe_probe(probe)}) {does}",
     )
@@ -246,10 +248,10 @@ def _describe_probe(probe: Probe) -> str:
     return f"exec {' '.join(probe.exec.command)}" if probe.exec is not None else "none"
 
 
-def _explain_readiness_gates(pod: Pod) -> Iterator[Finding]:
+def _explain_readiness_gates(pod: Pod) -> Iterator[WhyFinding]:
     for gate in pod.spec.readiness_gates:
         if not has_condition(pod.status.conditions, gate.condition_type):
-            yield Finding(
+            yield WhyFinding(
                 "ReadinessGatesNotReady",
                 f"Its readiness gate waits for the condition {gate.condition_type}, which another program sets.",
             )

@@ -8,7 +8,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.typed import TypedClient
-from kube.why.evidence import Finding, event_first_seen_time, event_last_seen_time
+from kube.why.evidence import WhyFinding, event_first_seen_time, event_last_seen_time
 
 _EVICTION_REASONS: Final = (
     "DeviceTaintManagerEviction",
@@ -28,7 +28,9 @@ name.
 """
 
 
-async def explain_deletion(client: TypedClient, name: str, namespace: str, now: float) -> tuple[Finding, ...]:
+async def explain_deletion(
+    client: TypedClient, name: str, namespace: str, now: float
+) -> tuple[WhyFinding, ...]:
     """Returns why the pod was deleted, or an empty tuple if it has no events or the user can't read them."""
 
     async def list_events(selector: str) -> list[Event]:
@@ -61,15 +63,15 @@ async def explain_deletion(client: TypedClient, name: str, namespace: str, now: 
         if lost := await _explain_deleted_owner(client, own[-1].involved_object):
             return (lost,)
         text = "No event says why the pod is deleted, so a user or another program has probably deleted it."
-        return (Finding("Deleted", f"{text} Its last event: {own[-1].message.strip()}"),)
+        return (WhyFinding("Deleted", f"{text} Its last event: {own[-1].message.strip()}"),)
     last = (causes or by_owner)[-1]
     who = last.involved_object
     subject = f"{who.kind} {who.name}: " if last in by_owner else ""
     ago = human_duration(now - event_last_seen_time(last))
-    return (Finding(last.reason, f"The pod is deleted. {ago} ago: {subject}{last.message.strip()}"),)
+    return (WhyFinding(last.reason, f"The pod is deleted. {ago} ago: {subject}{last.message.strip()}"),)
 
 
-async def _explain_deleted_owner(client: TypedClient, pod: ObjectReference) -> Finding | None:
+async def _explain_deleted_owner(client: TypedClient, pod: ObjectReference) -> WhyFinding | None:
     """Returns a finding if all of the pod's owners have been deleted. This needs the pod's last version from
     the server's history.
     """
@@ -93,7 +95,7 @@ async def _explain_deleted_owner(client: TypedClient, pod: ObjectReference) -> F
         return None
     names = " and ".join(f"{owner.kind} {owner.name}" for owner in owners)
     text = f"The garbage collector has deleted the pod, because its owner does not exist: {names}."
-    return Finding("OwnerGone", text)
+    return WhyFinding("OwnerGone", text)
 
 
 async def _owner_exists(client: TypedClient, owner: OwnerReference, namespace: str) -> bool:

@@ -9,19 +9,19 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
 from kube.why.containers import explain_node_not_ready
 from kube.why.ended import describe_termination
-from kube.why.evidence import Finding, PodEvidence
+from kube.why.evidence import PodEvidence, WhyFinding
 
 
-def explain_pod_failure(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_pod_failure(evidence: PodEvidence) -> Iterator[WhyFinding]:
     """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a failed pod."""
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
     if disruption is not None and disruption.status == "True":
-        yield Finding(disruption.reason, f"The pod was disrupted: {disruption.message}")
+        yield WhyFinding(disruption.reason, f"The pod was disrupted: {disruption.message}")
     if pod.status.phase != FAILED or pod.metadata.deletion_timestamp is not None:
         return
     if pod.status.reason or pod.status.message:
-        yield Finding(
+        yield WhyFinding(
             pod.status.reason or FAILED, pod.status.message or f"The pod failed: {pod.status.reason}."
         )
         return  # the pod-level reason already explains why the containers stopped
@@ -31,19 +31,19 @@ def explain_pod_failure(evidence: PodEvidence) -> Iterator[Finding]:
         if end is not None and end.exit_code and status.name in containers:
             text, advice = describe_termination(evidence, containers[status.name], end)
             lines = evidence.logs.get(status.name, ())
-            yield Finding(
+            yield WhyFinding(
                 end.reason or "Error", f"The container {status.name} failed: {text}.", advice, lines
             )
 
 
-def explain_endless_pod(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_endless_pod(evidence: PodEvidence) -> Iterator[WhyFinding]:
     pod = evidence.pod
     condition = find_condition(pod.status.conditions, NEVER_EXITS)
     if condition is not None and not is_pod_terminal(pod) and pod.metadata.deletion_timestamp is None:
-        yield Finding(condition.reason, condition.message, REMEDIES)
+        yield WhyFinding(condition.reason, condition.message, REMEDIES)
 
 
-def explain_terminating_pod(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_terminating_pod(evidence: PodEvidence) -> Iterator[WhyFinding]:
     """Yields findings for a terminating pod. Its ``deletionTimestamp`` marks the end of the grace period."""
     pod = evidence.pod
     meta = pod.metadata
@@ -55,20 +55,20 @@ def explain_terminating_pod(evidence: PodEvidence) -> Iterator[Finding]:
         yield from explain_node_not_ready(evidence)
         event = evidence.find_last_event("FailedKillPod", "FailedPreStopHook")
         if event is not None:
-            yield Finding(event.reason, event.message)
+            yield WhyFinding(event.reason, event.message)
         if left >= 0:
-            yield Finding(
+            yield WhyFinding(
                 "Terminating",
                 f"The pod is being deleted. Its containers have {human_duration(left)} to exit.",
             )
         else:
-            yield Finding(
+            yield WhyFinding(
                 "Terminating",
                 f"The pod is being deleted. Its containers should have exited {human_duration(-left)} ago.",
             )
     if meta.finalizers:
         names = ", ".join(meta.finalizers)
-        yield Finding(
+        yield WhyFinding(
             "Finalizers",
             f"The pod is deleted when its finalizers are removed: {names}.",
             "The program that set a finalizer removes it from metadata.finalizers. Check that it runs.",

@@ -9,7 +9,7 @@ from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.time import to_seconds
 
 
-class Finding(Struct, frozen=True, rename="camel"):
+class WhyFinding(Struct, frozen=True, rename="camel"):
     """One reason for an object's state, described in a sentence."""
 
     reason: str

@@ -5,10 +5,10 @@ from typing import Final
 
 from kube.why.containers import explain_not_ready, explain_process_warnings, explain_restarts
 from kube.why.ending import explain_endless_pod, explain_pod_failure, explain_terminating_pod
-from kube.why.evidence import Finding, PodEvidence
+from kube.why.evidence import PodEvidence, WhyFinding
 from kube.why.unscheduled import explain_unscheduled
 
-_EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[Finding]], ...]] = (
+_EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[WhyFinding]], ...]] = (
     explain_pod_failure,
     explain_terminating_pod,
     explain_unscheduled,
@@ -19,7 +19,7 @@ _EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[Finding]], ...]] = (
 )
 
 
-def collect_findings(evidence: PodEvidence) -> tuple[Finding, ...]:
+def collect_findings(evidence: PodEvidence) -> tuple[WhyFinding, ...]:
     """Returns the findings for a pod. The result is empty for a healthy running pod and for a pod that has
     succeeded.
     """

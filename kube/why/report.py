@@ -18,8 +18,8 @@ from kube.apimachinery.errors import ApiError
 from kube.base.text import escape_for_terminal
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
-from kube.why.answer import Answer, why
-from kube.why.evidence import Finding, event_last_seen_time
+from kube.why.answer import WhyAnswer, why
+from kube.why.evidence import WhyFinding, event_last_seen_time
 from kube.why.secrets import collect_strings_to_redact, redact
 from kube.why.workloads import KINDS
 
@@ -171,7 +171,7 @@ class _UnreadyReportBuilder:
                     block, await self._explain_object(obj.kind, meta.namespace, meta.name)
                 )
 
-    async def _add_explanation(self, block: list[str], answer: Answer) -> None:
+    async def _add_explanation(self, block: list[str], answer: WhyAnswer) -> None:
         pod, workload = answer.pod, answer.workload
         if workload is not None:
             states = (
@@ -208,7 +208,7 @@ class _UnreadyReportBuilder:
                 *(f"  {line}" for line in (*lines, *_format_warnings(about))),
             ]
 
-    async def _explain_object(self, kind: str, namespace: str, name: str) -> Answer:
+    async def _explain_object(self, kind: str, namespace: str, name: str) -> WhyAnswer:
         return await why(
             self._client, f"{kind}/{name}", namespace=namespace, read_log=self._read_log_tail, decide=False
         )
@@ -283,7 +283,7 @@ def _describe_status(obj: Any) -> Iterator[str]:
         yield "  It has no status."
 
 
-def _format_findings(found: Iterable[Finding]) -> Iterator[str]:
+def _format_findings(found: Iterable[WhyFinding]) -> Iterator[str]:
     for finding in found:
         yield f"  {finding.reason}: {finding.text} {finding.advice}"
         yield from (f"    | {line}" for line in finding.lines)

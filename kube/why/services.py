@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Pod, Service, ServicePort
 from kube.kubelet.container import all_containers
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 
 
 def select_pods(service: Service, pods: Iterable[Pod]) -> list[Pod]:
@@ -20,14 +20,18 @@ def select_pods(service: Service, pods: Iterable[Pod]) -> list[Pod]:
     ]
 
 
-def explain_service(service: Service, pods: Sequence[Pod], ports: Iterable[ServicePort]) -> Iterator[Finding]:
+def explain_service(
+    service: Service, pods: Sequence[Pod], ports: Iterable[ServicePort]
+) -> Iterator[WhyFinding]:
     """Checks the selector, and the given ports of the Service. ``pods`` are those that it selects."""
     name, selector = service.metadata.name, service.spec.selector
     if not selector or service.spec.type == "ExternalName":
         return
     if not pods:
         labels = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-        yield Finding("NoPods", f"The Service {name} selects {labels}, but no running pod has these labels.")
+        yield WhyFinding(
+            "NoPods", f"The Service {name} selects {labels}, but no running pod has these labels."
+        )
         return
     declared = {
         (port.container_port, port.name)
@@ -41,6 +45,8 @@ def explain_service(service: Service, pods: Sequence[Pod], ports: Iterable[Servi
             continue
         text = f"The Service {name} has the targetPort {target}, but its pods declare {listed or 'no port'}."
         if isinstance(target, str):
-            yield Finding("UnknownTargetPort", text, "Use the same name in the Service and in the pods.")
+            yield WhyFinding("UnknownTargetPort", text, "Use the same name in the Service and in the pods.")
         elif declared and service.spec.cluster_ip != "None":  # clients of a headless Service choose the port
-            yield Finding("UndeclaredTargetPort", f"{text} That works only if they also listen on {target}.")
+            yield WhyFinding(
+                "UndeclaredTargetPort", f"{text} That works only if they also listen on {target}."
+            )

@@ -26,7 +26,7 @@ class PluginScores(Struct, frozen=True, rename="camel"):
     """The plugin's raw scores, before normalization and weighting."""
 
 
-class RejectionReason(Struct, frozen=True, rename="camel"):
+class RejectionSummary(Struct, frozen=True, rename="camel"):
     """A reason why some nodes don't fit, with a count and example node names."""
 
     text: str
@@ -45,7 +45,7 @@ class SchedulingDecisionSummary(Struct, frozen=True, rename="camel"):
     plugins: tuple[PluginScores, ...] = ()
     rejected: int = 0
     """The number of nodes that don't fit."""
-    reasons: tuple[RejectionReason, ...] = ()
+    reasons: tuple[RejectionSummary, ...] = ()
     """The most common reasons why nodes don't fit."""
     more_reasons: int = 0
     shortages: tuple[str, ...] = ()
@@ -86,7 +86,7 @@ def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> 
         ),
         rejected=sum(map(len, rejections.values())),
         reasons=tuple(
-            RejectionReason(status.message, status.plugin, len(names), tuple(names[:MAX_EXAMPLE_NODES]))
+            RejectionSummary(status.message, status.plugin, len(names), tuple(names[:MAX_EXAMPLE_NODES]))
             for status, names in islice(rejections.items(), MAX_REASONS_SHOWN)
         ),
         more_reasons=max(len(rejections) - MAX_REASONS_SHOWN, 0),

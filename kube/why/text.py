@@ -8,22 +8,22 @@ from typing import Any, Final
 
 from kube.base.table import format_table
 from kube.base.text import escape_for_terminal
-from kube.why.answer import Answer, PodAnswer
-from kube.why.evidence import Finding
+from kube.why.answer import PodAnswer, WhyAnswer
+from kube.why.evidence import WhyFinding
 from kube.why.summary import (
     MAX_EXAMPLE_NODES,
     SchedulingDecisionSummary,
     format_node_count,
     summarize_scheduling_decision,
 )
-from kube.why.workloads import Workload
+from kube.why.workloads import WorkloadAnswer
 
 _MAX_NAME_LENGTH: Final = 24
 _NODE_RANK_LABELS: Final = ("chosen", "next best", "then")
 _NODE_COMPARISON_LABELS: Final = ("chosen", "asked about", "next best")
 
 
-def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
+def format_answer(answer: WhyAnswer, width: int, other: str = "") -> Iterator[str]:
     """Returns the output lines, with control characters escaped. Lines are wrapped at ``width`` unless a single
     word or command is longer. ``other`` names a node to compare with the pod's node.
     """
@@ -35,7 +35,7 @@ def _wrap(text: str, width: int, **options: Any) -> list[str]:
     return wrap(escape_for_terminal(re.sub(r"\s", " ", text)), width, break_on_hyphens=False, **options)
 
 
-def _format_answer_lines(answer: Answer, width: int, other: str) -> Iterator[str]:
+def _format_answer_lines(answer: WhyAnswer, width: int, other: str) -> Iterator[str]:
     if answer.workload is not None:
         yield from _format_workload(answer.workload, width)
     yield from islice(_format_findings(answer.deleted, width), 1, None)
@@ -47,7 +47,7 @@ def _format_answer_lines(answer: Answer, width: int, other: str) -> Iterator[str
     yield from _format_pod(pod, width, other)
 
 
-def _format_workload(found: Workload, width: int) -> Iterator[str]:
+def _format_workload(found: WorkloadAnswer, width: int) -> Iterator[str]:
     pods = sum(len(group.pods) for group in found.groups)
     ready = sum(len(group.pods) for group in found.groups if group.is_ready)
     verb = "is" if found.wanted == 1 else "are"
@@ -93,7 +93,7 @@ def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
         yield from _wrap(f"Note: {note}", width, subsequent_indent="  ")
 
 
-def _format_findings(found: Iterable[Finding], width: int) -> Iterator[str]:
+def _format_findings(found: Iterable[WhyFinding], width: int) -> Iterator[str]:
     for finding in found:
         yield ""
         yield from _wrap_except_command(f"{finding.reason}: {finding.text}", width, "  ")

@@ -22,7 +22,7 @@ from kube.apimachinery.meta.accessor import find_condition, has_condition, is_co
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
 from kube.why.autoscalers import explain_autoscaler
-from kube.why.evidence import Finding, event_last_seen_time
+from kube.why.evidence import WhyFinding, event_last_seen_time
 from kube.why.load_balancers import explain_missing_address
 from kube.why.services import explain_service
 
@@ -70,7 +70,7 @@ class PodStatusGroup(Struct, frozen=True, rename="camel"):
     """The names of the pods."""
 
 
-class Workload(Struct, frozen=True, rename="camel"):
+class WorkloadAnswer(Struct, frozen=True, rename="camel"):
     """The state of a workload's pods and the reasons why some are missing."""
 
     kind: str
@@ -83,13 +83,13 @@ class Workload(Struct, frozen=True, rename="camel"):
     """The desired number of pods, or None if the workload does not specify one."""
     groups: tuple[PodStatusGroup, ...]
     """The pods grouped by status, with the groups that are not ready first."""
-    findings: tuple[Finding, ...]
+    findings: tuple[WhyFinding, ...]
     """Why there are fewer pods than desired, or what is wrong with the Service of this name."""
 
 
 async def explain_workload(
     client: TypedClient, resource: Resource, name: str, namespace: str, now: float
-) -> tuple[Workload, Pod | None]:
+) -> tuple[WorkloadAnswer, Pod | None]:
     """Returns a summary of the workload and one representative pod, preferably one that is not ready. Raises
     ApiError.
     """
@@ -119,17 +119,17 @@ async def explain_workload(
         for (is_fine, status), members in ordered
     )
     return (
-        Workload(resource.kind, name, namespace, wanted, made, findings),
+        WorkloadAnswer(resource.kind, name, namespace, wanted, made, findings),
         ordered[0][1][0] if ordered else None,
     )
 
 
 async def _explain_autoscaled_workload(
     client: TypedClient, name: str, namespace: str, now: float
-) -> tuple[Workload, Pod | None]:
+) -> tuple[WorkloadAnswer, Pod | None]:
     autoscaler = await client.get(HorizontalPodAutoscaler, name, namespace=namespace)
     target = autoscaler.spec.scale_target_ref
-    workload = Workload(autoscaler.kind, name, namespace, None, (), ())
+    workload = WorkloadAnswer(autoscaler.kind, name, namespace, None, (), ())
     pod, pods = None, []
     if target.kind in KINDS:
         resource = client.resources.resolve(target.kind)[0]
@@ -140,14 +140,14 @@ async def _explain_autoscaled_workload(
     return replace(workload, findings=(*explain_autoscaler(autoscaler, pods), *workload.findings)), pod
 
 
-def _explain_outdated_pods(stateful_set: Any, pods: Iterable[Pod]) -> Iterator[Finding]:
+def _explain_outdated_pods(stateful_set: Any, pods: Iterable[Pod]) -> Iterator[WhyFinding]:
     """A rollout waits for a broken pod instead of replacing it (Kubernetes' "forced rollback")."""
     revision = stateful_set.status.update_revision
     for pod in pods:
         name = pod.metadata.name
         is_outdated = revision and pod.metadata.labels.get("controller-revision-hash") != revision
         if is_outdated and is_pod_active(pod) and not is_pod_ready(pod):
-            yield Finding(
+            yield WhyFinding(
                 "OutdatedPod",
                 f"The pod {name} still has an old template, and is not replaced while it is not ready.",
                 # Before 1.36, kubectl can wait forever for a pod that is replaced at once.
@@ -155,7 +155,7 @@ def _explain_outdated_pods(stateful_set: Any, pods: Iterable[Pod]) -> Iterator[F
             )
 
 
-async def add_service_findings(client: TypedClient, workload: Workload) -> Workload:
+async def add_service_findings(client: TypedClient, workload: WorkloadAnswer) -> WorkloadAnswer:
     """A workload and its Service usually share their name, and the user can't know which to ask about."""
     is_healthy = not workload.findings and all(each.is_ready for each in workload.groups)
     if not workload.groups or not (is_healthy or workload.kind == "Service"):
@@ -208,7 +208,7 @@ def _count_succeeded_pods(job: Job, pods: Iterable[Pod]) -> int:
 
 async def _explain_missing_pods(
     client: TypedClient, kind: str, obj: Any, wanted: int | None, present: int, *, is_starting: bool = False
-) -> tuple[Finding, ...]:
+) -> tuple[WhyFinding, ...]:
     """Returns why the controller has not created all pods, or why no pods are desired."""
     if not present and kind == "CronJob" and (hindered := await _explain_blocked_cron_job(client, obj)):
         return hindered
@@ -225,14 +225,14 @@ async def _explain_missing_pods(
     number = f"{present} of {wanted} pods {'exists' if present == 1 else 'exist'}."
     if isinstance(obj, Job) and (manager := get_external_controller_name(obj)):
         text = f"{number} The program {manager} creates them, as spec.managedBy says."
-        return (Finding("MissingPods", text, f"Check that {manager} runs."),)
+        return (WhyFinding("MissingPods", text, f"Check that {manager} runs."),)
     if is_starting and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
-        return (Finding("MissingPods", f"{number} Each pod is created when those before it are ready."),)
+        return (WhyFinding("MissingPods", f"{number} Each pod is created when those before it are ready."),)
     failures = [each for each in await _list_events(client, obj) if each.reason == "FailedCreate"]
     if failures:
         return (_finding_with_advice("FailedCreate", failures[-1].message),)
     text = f"{number} The controller of {kind}s has not created the others yet."
-    return (Finding("MissingPods", text),)
+    return (WhyFinding("MissingPods", text),)
 
 
 async def _list_events(client: TypedClient, obj: Any) -> list[Event]:
@@ -245,7 +245,7 @@ async def _list_events(client: TypedClient, obj: Any) -> list[Event]:
     return sorted(events.items, key=event_last_seen_time)
 
 
-async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
+async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> tuple[WhyFinding, ...]:
     """Returns why the CronJob's active Job has no pods, or why its last scheduled Job did not start."""
     for job in await _list_owned_jobs(client, cron_job):
         succeeded = job.status.succeeded or 0
@@ -268,34 +268,34 @@ async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> t
     return ()
 
 
-def _finding_with_advice(reason: str, message: str) -> Finding:
+def _finding_with_advice(reason: str, message: str) -> WhyFinding:
     advice = "To continue, set spec.suspend to false." if reason == "JobSuspended" else ""
     if "exceeded quota" in message:
         advice = "Raise the ResourceQuota that the message names, or delete something that counts for it."
-    return Finding(reason, message, advice)
+    return WhyFinding(reason, message, advice)
 
 
-def _explain_scaled_to_zero(_: Any) -> Finding:
-    return Finding("ScaledToZero", "No pods are wanted, because spec.replicas is 0.")
+def _explain_scaled_to_zero(_: Any) -> WhyFinding:
+    return WhyFinding("ScaledToZero", "No pods are wanted, because spec.replicas is 0.")
 
 
-def _explain_no_matching_nodes(_: Any) -> Finding:
-    return Finding("NoNodes", "There is no node that its node selector, affinity and tolerations allow.")
+def _explain_no_matching_nodes(_: Any) -> WhyFinding:
+    return WhyFinding("NoNodes", "There is no node that its node selector, affinity and tolerations allow.")
 
 
-def _explain_idle_cron_job(job: CronJob) -> Finding:
+def _explain_idle_cron_job(job: CronJob) -> WhyFinding:
     if job.spec.suspend:
-        return Finding("Suspended", "The CronJob is suspended.", "To continue, set spec.suspend to false.")
-    return Finding("BetweenRuns", f"None of its jobs runs now. The schedule is {job.spec.schedule}.")
+        return WhyFinding("Suspended", "The CronJob is suspended.", "To continue, set spec.suspend to false.")
+    return WhyFinding("BetweenRuns", f"None of its jobs runs now. The schedule is {job.spec.schedule}.")
 
 
-def _explain_service_without_pods(service: Service) -> Finding:
+def _explain_service_without_pods(service: Service) -> WhyFinding:
     if labels := str(_parse_selector(service.spec.selector)):
-        return Finding("NoPods", f"No pod in its namespace has the labels of its selector: {labels}.")
-    return Finding("NoSelector", "The Service has no selector, so its endpoints are managed manually.")
+        return WhyFinding("NoPods", f"No pod in its namespace has the labels of its selector: {labels}.")
+    return WhyFinding("NoSelector", "The Service has no selector, so its endpoints are managed manually.")
 
 
-_NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], Finding]]] = {
+_NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], WhyFinding]]] = {
     **dict.fromkeys(
         ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet"), _explain_scaled_to_zero
     ),

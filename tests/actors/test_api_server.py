@@ -32,7 +32,7 @@ from kube.apiserver.server import ListenError, Server
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.store.local import LocalStore, StoreConfig
 
 ADMIN = UserInfo(username="admin", groups=(MASTERS,))
@@ -60,13 +60,13 @@ class Cluster:
 
     async def names(self, plural, group="", namespace=""):
         found = await self.admin.call(
-            Request(verb="list", resource=self.row(plural, group), namespace=namespace)
+            ApiRequest(verb="list", resource=self.row(plural, group), namespace=namespace)
         )
         return [obj.metadata.name for obj in found.items]
 
     async def get(self, plural, name, group="", namespace=""):
         return await self.admin.call(
-            Request(verb="get", resource=self.row(plural, group), namespace=namespace, name=name)
+            ApiRequest(verb="get", resource=self.row(plural, group), namespace=namespace, name=name)
         )
 
     async def ready(self):
@@ -114,7 +114,7 @@ async def test_the_default_objects_exist_after_the_start(cluster):
 async def test_a_role_in_the_store_gives_a_user_permissions(cluster):
     await cluster.start(listen=False)
     jane = cluster.loopback.transport(JANE)
-    pods = Request(verb="list", resource=cluster.row("pods"), namespace="default")
+    pods = ApiRequest(verb="list", resource=cluster.row("pods"), namespace="default")
     await cluster.ready()
     with pytest.raises(ApiError) as caught:
         await jane.call(pods)
@@ -125,7 +125,7 @@ async def test_a_role_in_the_store_gives_a_user_permissions(cluster):
         subjects=(Subject(api_group="rbac.authorization.k8s.io", kind="User", name="jane"),),
     )
     bindings = cluster.row("clusterrolebindings", "rbac.authorization.k8s.io")
-    await cluster.admin.call(Request(verb="create", resource=bindings, body=binding))
+    await cluster.admin.call(ApiRequest(verb="create", resource=bindings, body=binding))
     await asyncio.sleep(0)
     assert (await jane.call(pods)).items == ()
     review = SelfSubjectAccessReview(
@@ -134,11 +134,11 @@ async def test_a_role_in_the_store_gives_a_user_permissions(cluster):
         )
     )
     reviews = cluster.row("selfsubjectaccessreviews", "authorization.k8s.io")
-    answer = await jane.call(Request(verb="create", resource=reviews, body=review))
+    answer = await jane.call(ApiRequest(verb="create", resource=reviews, body=review))
     assert (answer.status.allowed, answer.status.reason) == (
         True, 'RBAC: allowed by ClusterRoleBinding "jane" of ClusterRole "view" to User "jane"',
     )  # fmt: skip
-    await cluster.admin.call(Request(verb="delete", resource=bindings, name="jane"))
+    await cluster.admin.call(ApiRequest(verb="delete", resource=bindings, name="jane"))
     await asyncio.sleep(0)
     with pytest.raises(ApiError):
         await jane.call(pods)
@@ -218,11 +218,11 @@ async def test_a_restart_keeps_the_port_and_what_is_stored(cluster, tmp_path):
     await cluster.ready()
     first, url = cluster.instance, cluster.instance.url
     roles = cluster.row("clusterroles", "rbac.authorization.k8s.io")
-    await cluster.admin.call(Request(verb="delete", resource=roles, name="view"))
+    await cluster.admin.call(ApiRequest(verb="delete", resource=roles, name="view"))
     service = await cluster.get("services", "kubernetes", namespace="default")
     await cluster.system.stop_actor(ref)
     with pytest.raises(ApiError) as caught:
-        await cluster.admin.call(Request(verb="list", resource=roles))
+        await cluster.admin.call(ApiRequest(verb="list", resource=roles))
     assert caught.value.code == 503
     await cluster.start()
     await cluster.ready()

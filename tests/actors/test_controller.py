@@ -3,7 +3,7 @@ import logging
 
 import pytest
 
-from kube.actors.controller import AddAfter, ControllerActor, Synced
+from kube.actors.controller import AddAfter, ControllerActor, SourceSynced
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
@@ -17,7 +17,7 @@ from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.concurrency.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
-from kube.health.ledger import HUNG_SECONDS, Entry
+from kube.health.ledger import HUNG_SECONDS, HealthEntry
 from kube.simulation.loop import run
 from tests.clock import FakeClock
 
@@ -327,11 +327,11 @@ async def test_workers_wait_until_all_caches_are_synced(system):
     reconciler = Recorder()
     ref = controller(system, reconciler, subscribe=lambda _: ["pods", "nodes"])
     ref.tell("a")
-    ref.tell(Synced("pods"))
+    ref.tell(SourceSynced("pods"))
     await settle()
     assert reconciler.calls == []
     ref.tell("b")
-    ref.tell(Synced("nodes"))
+    ref.tell(SourceSynced("nodes"))
     await settle()
     assert reconciler.calls == ["a", "b"]
 
@@ -447,7 +447,7 @@ def test_a_backlog_is_excused_by_periodic_work_but_not_by_deferred_work(deferred
             return Result(1, deferred=deferred)
 
     async def main():
-        actor, entry = ControllerActor("test", Slow()), Entry()
+        actor, entry = ControllerActor("test", Slow()), HealthEntry()
         async with ActorSystem(clock=LoopClock(0)) as system:
             ref = system.spawn(lambda: actor, name="controller")
             for key in range(20):

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube.actors.informer import Informer, InformerFactory, ListWatchScope, WatchStream
+from kube.actors.informer import ActorInformer, InformerFactory, InformerFeed, ListWatchScope
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.ref import Ref
@@ -112,7 +112,7 @@ async def world() -> AsyncIterator[World]:
         made.detector.verify()
 
 
-def names(informer: Informer[Any]) -> list[str]:
+def names(informer: ActorInformer[Any]) -> list[str]:
     return [obj.metadata.name for obj in informer.lister.list()]
 
 
@@ -441,7 +441,7 @@ class Kubelet(Actor[Any]):
     def on_start(self) -> None:
         selection = ListWatchScope(self.world.api.row(Pod()), field_selector="spec.nodeName=n1")
         reflector: Reflector[Pod] = Reflector(Indexer(), SeededRandom(1))
-        self.stream = WatchStream(self.context, self.world.api.transport(), selection, reflector)
+        self.stream = InformerFeed(self.context, self.world.api.transport(), selection, reflector)
         self.stream.start()
 
     def on_stop(self) -> None:

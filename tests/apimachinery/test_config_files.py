@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import pytest
 from msgspec import Meta, Struct
 
-from kube.apimachinery.config_files import ConfigFile, ConfigFileError, FieldError, decode_file
+from kube.apimachinery.config_files import ConfigFieldError, ConfigFile, ConfigFileError, decode_file
 from kube.apimachinery.field import Path, required
 
 
@@ -17,10 +17,10 @@ class Part(Struct, forbid_unknown_fields=True, rename="kebab"):
 
     def __post_init__(self) -> None:
         if self.run_time < 0:
-            raise FieldError("run-time", "the past is over")
+            raise ConfigFieldError("run-time", "the past is over")
         for name, size in self.room.items():
             if size is None:
-                raise FieldError("room", "how much?", name)
+                raise ConfigFieldError("room", "how much?", name)
 
 
 class File(Struct, forbid_unknown_fields=True):

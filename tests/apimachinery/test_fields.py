@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.apimachinery.fields import FieldRequirement, FieldSelectorError, Selector, parse_field_selector
+from kube.apimachinery.fields import FieldRequirement, FieldSelector, FieldSelectorError, parse_field_selector
 
 
 @pytest.mark.parametrize(
@@ -73,5 +73,5 @@ terms = st.builds(FieldRequirement, st.from_regex(r"\A[a-z.]{1,9}\Z"), st.boolea
 
 @given(st.lists(terms, max_size=4))
 def test_text_form_keeps_every_term(some):
-    again = parse_field_selector(str(Selector(tuple(some))))
+    again = parse_field_selector(str(FieldSelector(tuple(some))))
     assert sorted(again.requirements, key=str) == sorted(some, key=str)

@@ -21,8 +21,8 @@ from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry, StatusResult
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.registry.table import install_all_resources as install_all
 from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
@@ -30,7 +30,7 @@ from kube.apiserver.storage.interface import ListResult, StoredEvent
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.both_lists import move_to_init_containers
 from tests.clock import FakeClock
@@ -104,7 +104,7 @@ def table() -> ResourceTable:
     return build_builtin_resource_table()
 
 
-MakeStrategy = Callable[[Resource], Strategy]
+MakeStrategy = Callable[[Resource], RegistryStrategy]
 
 
 class Server:
@@ -126,8 +126,13 @@ class Server:
         return found
 
     def install(
-        self, plural: str, group: str = "", make: MakeStrategy = Strategy, version: str = "v1", **changes: Any
-    ) -> Store:
+        self,
+        plural: str,
+        group: str = "",
+        make: MakeStrategy = RegistryStrategy,
+        version: str = "v1",
+        **changes: Any,
+    ) -> RegistryStore:
         """``changes`` are other values for the fields of the resource's row."""
         row = replace(self.row(plural, group, version), **changes)
         return install_resource(self.registry, row, self.factory.storage, make(row))
@@ -187,7 +192,7 @@ class Api(Server):
         zero: Any = kind()
         row = self.table.by_api_version(zero.api_version, zero.kind)
         assert row is not None
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=row,
             namespace=namespace if row.namespaced else "",
@@ -215,7 +220,7 @@ class Api(Server):
             self.created[row.kind, request.namespace, result.object.metadata.name] = result.object
         return result.object
 
-    async def _check_refusal_of_init_containers(self, request: Request, user: UserInfo) -> None:
+    async def _check_refusal_of_init_containers(self, request: ApiRequest, user: UserInfo) -> None:
         if moved := move_to_init_containers(request.body):
             dry_run = replace(request, body=moved, options=replace(request.options, dry_run=True))
             with pytest.raises(ApiError, check=lambda error: error.code == 403):

@@ -2,11 +2,11 @@
 
 from kube.api.resources import Resource
 from kube.apiserver.registry.pods.strategy import PodStrategy
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.registry.table import STRATEGIES
 
 
-def strategy_of(row: Resource) -> Strategy:
+def strategy_of(row: Resource) -> RegistryStrategy:
     if (row.group, row.plural) == ("", "pods"):
         return PodStrategy(row, has_gangs=False)
-    return STRATEGIES.get((row.group, row.plural), Strategy)(row)
+    return STRATEGIES.get((row.group, row.plural), RegistryStrategy)(row)

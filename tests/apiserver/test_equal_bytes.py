@@ -7,7 +7,7 @@ import pytest
 
 from kube import Client, Cluster
 from kube.apimachinery.serializer import decode
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.kubeconfig import kubeconfig
 from tests.apiserver.every_resource import CORE, Row
 
@@ -37,7 +37,7 @@ async def test_in_process_and_https_writes_store_the_same_bytes(name: str, tmp_p
         tree = {**head, "metadata": {"name": "thing", "namespace": "default", "labels": {}}, **row.tree}
         made = decode(resource.type, json.dumps(tree).encode())
         key = f"{resource.prefix()}default/thing".encode()
-        request = Request(verb="create", resource=resource, namespace="default", body=made)
+        request = ApiRequest(verb="create", resource=resource, namespace="default", body=made)
         await cluster.client.transport.call(request)
         in_process = await stored(cluster, key)
         await cluster.client.delete(resource, "thing", grace_period_seconds=0)

@@ -12,7 +12,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.serializer import decode, encode
 from kube.apiserver.local import LocalTransport, field_manager_for_user
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
-from kube.client.interface import ObjectList, Request, RequestOptions
+from kube.client.interface import ApiRequest, ObjectList, RequestOptions
 
 
 class Receiver:
@@ -37,7 +37,9 @@ def request_(server):
     server.install("configmaps")
 
     def make(verb, name="", **more):
-        return Request(verb=verb, resource=server.row("configmaps"), namespace="default", name=name, **more)
+        return ApiRequest(
+            verb=verb, resource=server.row("configmaps"), namespace="default", name=name, **more
+        )
 
     return make
 

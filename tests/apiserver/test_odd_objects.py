@@ -9,7 +9,7 @@ import pytest
 
 from kube.api import schema
 from kube.api.resources import build_builtin_resource_table
-from kube.api.schema import Field, GoType
+from kube.api.schema import GoType, SchemaField
 from kube.api.types.authentication_v1 import UserInfo
 from kube.cluster.cluster import Cluster
 from tests.apiserver.every_resource import TABLE_OF_ROWS
@@ -101,7 +101,7 @@ class Odd:
         share = 0.5 / (1 + depth * 0.5)
         return {each.json: self.value(each, depth) for each in fields if self.chance.random() < share}
 
-    def value(self, field: Field, depth: int) -> Any:
+    def value(self, field: SchemaField, depth: int) -> Any:
         wrappers = [each for each in field.type.wrappers if each != "*"]
         if field.type.name == "byte" and wrappers:
             wrappers.pop()

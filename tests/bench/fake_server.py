@@ -14,18 +14,18 @@ from urllib.parse import parse_qsl
 
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.patch.merge import apply_merge_patch
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.target import RunTarget
-from kube.bench.running.discovery import Resource
+from kube.bench.running.discovery import DiscoveredResource
 
 LATENCY = 0.001
 PAGE_SIZE = 2
 RESOURCES = {
-    each.kind: Resource(each.api_version, each.plural, each.namespaced)
+    each.kind: DiscoveredResource(each.api_version, each.plural, each.namespaced)
     for each in build_builtin_resource_table().list_storage_version_resources()
 } | {
-    "Page": Resource("example.com/v1", "pages", True),
-    "Region": Resource("example.com/v1", "regions", False),
+    "Page": DiscoveredResource("example.com/v1", "pages", True),
+    "Region": DiscoveredResource("example.com/v1", "regions", False),
 }
 PATH = re.compile(r"/apis?/((?:[^/]+/)??v\d\w*)(?:/namespaces/([^/]+)(?=/))?/?([^/]*)/?([^/]*)")
 
@@ -61,7 +61,7 @@ class FakeServer:
 
     def __init__(self, monkeypatch):
         self.now = 0.0
-        self.endpoint = Endpoint("http://fake.invalid", None)
+        self.endpoint = ApiEndpoint("http://fake.invalid", None)
         self.objects, self.sockets = {}, []
         self._requests, self._timers, self._watches = [], [], {}
         self._responses, self._delays = {}, {}

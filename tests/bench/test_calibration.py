@@ -16,7 +16,7 @@ from kube.bench import rows
 from kube.bench.definition import ACTIONS
 from kube.bench.inputs.plan import Plan
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result, Threshold
+from kube.bench.reporting.results import RunResult, Threshold
 from kube.bench.run import run_steps
 from kube.bench.running import operator_steps, runner
 from kube.bench.running.request_counts import AuditLog
@@ -272,7 +272,7 @@ def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=()):
     fake.call_later(5, log, "watch")
     for after in range(32, 99, 2):
         fake.call_later(after, log, "update", "leases")
-    report = Report(Result(benchmark="operator", rows=[]))
+    report = Report(RunResult(benchmark="operator", rows=[]))
     run_steps(report, prepared, "", operator, AuditLog(Path()))
     return report.result
 

@@ -12,7 +12,7 @@ from kube.bench.rows import Measurement
 from kube.bench.running.durability import check_durability
 from kube.bench.running.failover import check_delivery
 from kube.bench.running.observer import Tracked
-from kube.bench.running.operations import Operation
+from kube.bench.running.operations import CopyOperation
 from kube.cli.bench import run as run_command
 from tests.bench.manifests import deployment, obj, plan_of, pod, save_steps, service
 from tests.bench.running.test_preparation import prepare
@@ -179,7 +179,7 @@ def test_an_overwritten_value_does_not_excuse_a_missed_event(fake):
 def test_a_lost_deletion_is_found_without_the_response_to_an_earlier_write(fake):
     (template,) = prepare(fake, plan_of(SECRET), has_namespace=True).templates["a"]
     fake.put(obj("Secret", "web-0"))
-    tracked = Tracked(template, 0, operation=Operation("delete", 0, 0, Measurement(), print))
+    tracked = Tracked(template, 0, operation=CopyOperation("delete", 0, 0, Measurement(), print))
     check, lost = check_durability(fake.endpoint, [tracked], [])
     assert ("deletion was lost" in check.text, lost) == (True, set())
 

@@ -11,13 +11,13 @@ from threading import Thread
 import pytest
 
 from kube.bench import BenchmarkError
-from kube.bench.http.connection import PROTOBUF, Endpoint
+from kube.bench.http.connection import PROTOBUF, ApiEndpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator, OpenLoop, closed_loop
-from kube.bench.http.streams import RETRY_SECONDS, Call, Pool, Watch
+from kube.bench.http.streams import RETRY_SECONDS, CallPool, TimedCall, TimedWatch
 from kube.bench.reporting import busy
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result
+from kube.bench.reporting.results import RunResult
 from tests.bench.fake_server import chunk
 from tests.cli.bench.test_command import kubeconfig_of
 from tests.models import for_each_seed
@@ -45,7 +45,7 @@ def endpoint():
         tokens = iter(("first", "second", "third", "fourth"))
 
         def authenticate():
-            return Endpoint(url, None, (("Authorization", f"Bearer {next(tokens)}"),), reload=authenticate)
+            return ApiEndpoint(url, None, (("Authorization", f"Bearer {next(tokens)}"),), reload=authenticate)
 
         yield authenticate()
         server.shutdown()
@@ -55,10 +55,10 @@ def endpoint():
 def test_closed_connections_are_replaced_and_credentials_are_renewed_once_for_a_request(endpoint):
     endpoint.call("GET", "/second")
     with Generator() as generator:
-        pool = Pool(generator, endpoint, 1)
+        pool = CallPool(generator, endpoint, 1)
 
         def get(path):
-            pool.send(Call(endpoint.request("GET", path), 0, array("d")))
+            pool.send(TimedCall(endpoint.request("GET", path), 0, array("d")))
             while pool.calls:
                 generator.wait()
 
@@ -82,7 +82,7 @@ def generator(fake):
 def send_all(fake, generator, pool):
     """Sends a request on each connection, and waits for the responses."""
     while pool.free:
-        pool.send(Call(fake.endpoint.request("GET", "/version"), 0, array("d")))
+        pool.send(TimedCall(fake.endpoint.request("GET", "/version"), 0, array("d")))
     while pool.calls:
         generator.wait()
 
@@ -95,14 +95,14 @@ def test_credentials_are_renewed_only_after_401_and_once_for_concurrent_requests
     fake.endpoint.reload = lambda: fake.endpoint
     fake.endpoint.call("GET", "/version")
     fake.respond("GET", 401, times=3)
-    send_all(fake, generator, Pool(generator, fake.endpoint, 3))
+    send_all(fake, generator, CallPool(generator, fake.endpoint, 3))
     assert fake.endpoint.renewals == 1
 
 
 def test_credentials_that_cannot_be_renewed_are_an_error(fake, generator):
     fake.respond("GET", 401, times=3)
     with pytest.raises(BenchmarkError, match="401"):
-        send_all(fake, generator, Pool(generator, fake.endpoint, 1))
+        send_all(fake, generator, CallPool(generator, fake.endpoint, 1))
     with pytest.raises(BenchmarkError, match="401"):
         fake.endpoint.call("GET", "/version")
 
@@ -111,7 +111,7 @@ def test_credentials_that_cannot_be_renewed_are_an_error(fake, generator):
     ("requests", "farewell"), [(0, [b""]), (0, [IDLE_TIMEOUT, b""]), (2, [IDLE_TIMEOUT])]
 )
 def test_a_connection_is_reused_until_the_server_gives_it_up(fake, generator, requests, farewell):
-    pool = Pool(generator, fake.endpoint, 1)
+    pool = CallPool(generator, fake.endpoint, 1)
     for _ in range(requests):
         send_all(fake, generator, pool)
     for data in farewell:
@@ -125,7 +125,7 @@ def test_a_connection_is_reused_until_the_server_gives_it_up(fake, generator, re
     ("received", "message"), [([], "has sent nothing for 60 s"), ([b""], "the server closed it")]
 )
 def test_a_request_without_a_response_is_an_error(fake, generator, received, message):
-    pool = Pool(generator, fake.endpoint, 1)
+    pool = CallPool(generator, fake.endpoint, 1)
     fake.delay("GET", 100)
     fake.sockets[0].inbox.extend(received)
     with pytest.raises(BenchmarkError, match=message):
@@ -135,8 +135,10 @@ def test_a_request_without_a_response_is_an_error(fake, generator, received, mes
 def test_a_response_in_many_parts_is_complete(fake, generator):
     bodies = []
     fake.delay("GET", 100)
-    call = Call(fake.endpoint.request("GET", "/version"), 0, array("d"), lambda body, _: bodies.append(body))
-    Pool(generator, fake.endpoint, 1).send(call)
+    call = TimedCall(
+        fake.endpoint.request("GET", "/version"), 0, array("d"), lambda body, _: bodies.append(body)
+    )
+    CallPool(generator, fake.endpoint, 1).send(call)
     fake.sockets[0].inbox.extend([b"HTTP/1.1 200 \r\nContent-Length: 9\r\n\r\n", *[b"a"] * 9])
     while not bodies:
         generator.wait()
@@ -163,13 +165,13 @@ def test_requests_take_free_connections_in_order_and_only_an_open_loop_counts_th
 
 @for_each_seed
 def test_each_throttled_request_is_repeated_after_its_own_pause(rng, fake, generator):
-    pool, latencies, expected = Pool(generator, fake.endpoint, 4), [], []
+    pool, latencies, expected = CallPool(generator, fake.endpoint, 4), [], []
     for name in "abcd":
         seconds, refusals = rng.randint(1, 8) / 8, rng.randrange(4)
         fake.delay(f"/{name}", seconds)
         fake.respond(f"/{name}", 429, times=refusals)
         latencies.append([])
-        pool.send(Call(fake.endpoint.request("GET", f"/{name}"), fake.now, latencies[-1]))
+        pool.send(TimedCall(fake.endpoint.request("GET", f"/{name}"), fake.now, latencies[-1]))
         expected.append([seconds + refusals * (RETRY_SECONDS + seconds)])
     while pool.calls:
         generator.poll(1 / 8)
@@ -186,7 +188,7 @@ def test_each_throttled_request_is_repeated_after_its_own_pause(rng, fake, gener
     ids=["not JSON", "expired", "ended without progress", "ended within an event"],
 )
 def test_a_watch_that_cannot_resume_is_lost(fake, generator, parts):
-    Watch(generator, fake.endpoint, "/api/v1/pods?", 1)
+    TimedWatch(generator, fake.endpoint, "/api/v1/pods?", 1)
     fake.sockets[0].inbox.append(b"".join(map(chunk, parts)))
     with pytest.raises(BenchmarkError, match="a watch of pods was lost"):
         generator.wait()
@@ -195,7 +197,7 @@ def test_a_watch_that_cannot_resume_is_lost(fake, generator, parts):
 def test_a_watch_that_never_opened_is_a_failed_connection(fake, generator):
     fake.respond("watch", 9)  # no valid status line
     with pytest.raises(BenchmarkError, match=r"the connection to .* failed"):
-        Watch(generator, fake.endpoint, "/api/v1/pods?", 1)
+        TimedWatch(generator, fake.endpoint, "/api/v1/pods?", 1)
 
 
 def test_a_token_replaces_the_plugin_and_a_proxy_is_refused(fake):
@@ -218,7 +220,7 @@ def test_a_token_replaces_the_plugin_and_a_proxy_is_refused(fake):
 
 @pytest.mark.parametrize(("host", "expected"), [("localhost", [9]), ("fake.invalid", [])])
 def test_local_processes_count_as_the_cluster_only_if_it_is_local(fake, monkeypatch, host, expected):
-    report, excluded = Report(Result(benchmark="b", rows=[])), []
+    report, excluded = Report(RunResult(benchmark="b", rows=[])), []
     monkeypatch.setattr(busy, "find_cluster_processes", lambda _: [9])
     monkeypatch.setattr(report.meter, "exclude", excluded.extend)
     record_borrowed_server(report, replace(fake.endpoint, url=f"http://{host}"))

@@ -6,7 +6,7 @@ import pytest
 
 from kube.bench import BenchmarkError
 from kube.bench.http.target import RUN_LABEL
-from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.cleanup import RunCleanup
 from tests.bench.manifests import CLAIM, deployment, obj, save, save_steps, service
 from tests.bench.test_workloads import measure, medians
 from tests.e2e.harness import Kubectl, first_kubectl
@@ -125,7 +125,7 @@ def test_effects_are_confined_and_reported_unless_they_are_allowed(server, monke
         obj("ServiceAccount"),
         obj("ClusterRoleBinding", roleRef={"kind": "ClusterRole", "name": "view"}),
     ]
-    monkeypatch.setattr(Cleanup, "_remove_all", lambda _: None)
+    monkeypatch.setattr(RunCleanup, "_remove_all", lambda _: None)
     options = "--allow cloud,nodes,permissions,scheduling,traffic" if is_allowed else ""
     result = measure(server, save_steps(objects, copies="namespaces"), options)
     assert medians(result)["create: pods"] == 1
@@ -155,7 +155,7 @@ def test_the_next_run_names_leftovers_with_commands_that_remove_them(server, mon
 
     before = list_names()
     with monkeypatch.context() as patched:
-        patched.setattr(Cleanup, "_remove_all", lambda _: None)
+        patched.setattr(RunCleanup, "_remove_all", lambda _: None)
         for options in ("", "-n default"):
             measure(server, save_steps([deployment(), obj("ClusterRole")]), options)
     notes = [each for each in measure(server, save(obj("ConfigMap"))).notes if "remove them" in each]

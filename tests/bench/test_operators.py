@@ -16,7 +16,7 @@ from kube.bench.harness import measure
 from kube.bench.inputs.plan import Plan
 from kube.bench.reporting import compare, page
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result, Row, Timeline
+from kube.bench.reporting.results import Row, RunResult, Timeline
 from kube.cli.bench import command, operator, run
 from tests.bench.manifests import deployment, obj, page_crd, save, save_steps
 from tests.cli.bench.test_history import exit_status
@@ -171,7 +171,7 @@ def test_both_forms_sweep_and_compare_and_leave_the_operators_flags_alone(
 
     def record(_python, name, arguments):
         measured.append(shlex.join(arguments[arguments.index("--") + 1 :]))
-        return Result(benchmark=name, rows=[Row("x", "ms", [1.0])])
+        return RunResult(benchmark=name, rows=[Row("x", "ms", [1.0])])
 
     monkeypatch.setattr(command, "measure", record)
     assert exit_status(*form, *option.split(), "--turns=1", "--", "new", "--rate", "3") == 0
@@ -234,7 +234,7 @@ def test_a_stored_result_of_the_short_form_compares_with_a_new_one(definition, v
     ]
     settings = {"object": "page.json", "nodes": 3, "workload": "old"}
     Path("old").write_text(json.dumps({"benchmark": "operator", "settings": settings, "rows": stored}))
-    new = Result(
+    new = RunResult(
         benchmark="operator", settings={"file": "page.json", "nodes": None, "workload": "new"}, rows=[]
     )
     new.rows += [
@@ -248,7 +248,7 @@ def test_a_stored_result_of_the_short_form_compares_with_a_new_one(definition, v
 
 
 def test_a_request_of_only_some_runs_counts_as_zero_in_the_others():
-    report = Report(Result(benchmark="b", rows=[]))
+    report = Report(RunResult(benchmark="b", rows=[]))
     for verb in ("get", "list", "get"):
         rows.add_costs(report, "a", rows.Costs(Counter({"all": 4, f"{verb} pods": 4}), None, None), 2)
     samples = {row.name: row.samples for row in report.result.rows}
@@ -257,7 +257,7 @@ def test_a_request_of_only_some_runs_counts_as_zero_in_the_others():
 
 def test_tables_show_the_spread_of_the_runs_and_charts_name_the_last_run():
     figures = [Row("a: throughput", "1/s", [90, 100, 125]), Row("a: pods", "pods", [4, 4, 4])]
-    result = Result(benchmark="b", rows=figures, steps={"a": ""}, summary=rows.summarize(figures))
+    result = RunResult(benchmark="b", rows=figures, steps={"a": ""}, summary=rows.summarize(figures))
     result.timelines = [Timeline("Pods", "pods", 1, {"ready": [1, 2]}, step=step) for step in ("", "a")]
     assert [line[1] for line in result.summary[1:]] == ["100±25%", "4"]
     assert page.page("b", [result]).count("in the last run") == 2

@@ -12,12 +12,12 @@ from kube.bench.definition import Step
 from kube.bench.http.load import Sample
 from kube.bench.reporting import busy, compare, overview, page
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, Timeline
+from kube.bench.reporting.results import Check, Row, RunResult, Sweep, Threshold, Timeline
 from kube.bench.running.monitor import build_step_timelines
 
 
 def build_result(count, step="create", **fields):
-    report = Report(Result(benchmark="run/w", rows=[], steps={step: "5 at 2/s"}, **fields))
+    report = Report(RunResult(benchmark="run/w", rows=[], steps={step: "5 at 2/s"}, **fields))
     measurement = rows.Measurement(sample=Sample(count, 1.0), pod_seconds=1.0)
     for name in ("request to pod ready", "pod ready"):
         measurement.times[name].extend(range(1, count + 1))
@@ -91,7 +91,7 @@ def test_a_step_has_only_the_rows_that_it_can_measure(verb, is_watched, times):
     ],
 )
 def test_the_load_decides_which_times_are_judged(load, judged):
-    report = Report(Result(benchmark="b", rows=[]))
+    report = Report(RunResult(benchmark="b", rows=[]))
     measurement = rows.Measurement(sample=Sample(1, 1.0), notes=["late", "late"])
     for name in ("copy ready", "create latency"):
         measurement.times[name].append(1)
@@ -104,7 +104,7 @@ def test_the_load_decides_which_times_are_judged(load, judged):
 
 
 def test_a_threshold_is_checked_only_against_a_valid_measurement():
-    result = Result(
+    result = RunResult(
         benchmark="b", rows=[Row("a", "ms", [1])], thresholds=[Threshold(name, 2, False) for name in "ab"]
     )
     assert result.check_thresholds() == [
@@ -124,7 +124,7 @@ def test_a_threshold_is_checked_only_against_a_valid_measurement():
     ],
 )
 def test_the_verdict_counts_thresholds_and_judged_rows(fields, verdict):
-    assert overview.judge_run(Result(benchmark="b", rows=[], **fields)) == verdict
+    assert overview.judge_run(RunResult(benchmark="b", rows=[], **fields)) == verdict
 
 
 def test_a_steps_table_has_a_detail_only_if_it_has_changed():
@@ -134,14 +134,14 @@ def test_a_steps_table_has_a_detail_only_if_it_has_changed():
         ["a: pod ready", "", "noise"],
         ["b: x", "1", ""],
     ]
-    result = Result(benchmark="b", rows=[], summary=summary)
+    result = RunResult(benchmark="b", rows=[], summary=summary)
     assert overview.build_step_table(result, "a") == [["", "verdict"], ["watch lag", "worse"]]
     assert overview.render_markdown(result).startswith("|  | p99 | verdict |")
 
 
 def test_an_invalid_run_has_no_empty_sections_and_one_warning():
     machine = {"busy": 0.5, "load": None}
-    result = Result(
+    result = RunResult(
         benchmark="b",
         rows=[],
         steps={"a": "1"},
@@ -173,7 +173,7 @@ def test_a_page_without_steps_draws_percentiles_only_as_distributions():
 
 def test_the_scale_of_lines_depends_neither_on_their_sum_nor_on_other_units():
     def read_axis(*timelines):
-        html = page.page("w", [Result(benchmark="b", rows=[], timelines=list(timelines))])
+        html = page.page("w", [RunResult(benchmark="b", rows=[], timelines=list(timelines))])
         return re.findall('class="value".*?>(.*?)<', html.partition("</svg>")[0])
 
     one, two = (Timeline("Memory", "MB", 1, {name: [5, 10] for name in names}) for names in ("a", "ab"))
@@ -186,7 +186,7 @@ def test_a_period_without_copies_is_a_gap_in_the_chart_that_is_named_like_its_ro
     _, times = build_step_timelines("create", measurement)
     # Scripts call max and sum on the stored values, so they stay numbers.
     assert (times.title, times.series["max"]) == ("create: copy ready", [500, *[0] * 8, 1000])
-    drawn = page.page("w", [Result(benchmark="b", rows=[], timelines=[times])])
+    drawn = page.page("w", [RunResult(benchmark="b", rows=[], timelines=[times])])
     assert [each.count("M") for each in re.findall(r'class="line l\d" d="([^"]*)"', drawn)] == [2, 2]
     assert "max: no samples" in drawn
 
@@ -194,6 +194,6 @@ def test_a_period_without_copies_is_a_gap_in_the_chart_that_is_named_like_its_ro
 def test_a_sweeps_label_stands_at_its_median_and_an_invalid_value_is_a_gap():
     sweep = Sweep("count", ["1", "2", "3"])
     values = [Row(f"a: throughput, count={count}", "1/s", [count, 10 * count, 90]) for count in (1, 3)]
-    drawn = page.plot(Result(benchmark="b", rows=values, steps={"a": ""}, sweep=sweep))
+    drawn = page.plot(RunResult(benchmark="b", rows=values, steps={"a": ""}, sweep=sweep))
     points = re.findall(r"M([\d.]+) ([\d.]+)", re.search(r'class="line" d="([^"]*)"', drawn)[1])
     assert re.findall(r'class="label time" x="([^"]*)" y="([^"]*)"', drawn) == points

@@ -13,7 +13,7 @@ import pytest
 from kube.bench import BenchmarkError, processes, servers
 from kube.bench.inputs.plan import Plan
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result
+from kube.bench.reporting.results import RunResult
 from kube.bench.run import RunOptions, run_plan
 from kube.bench.running.preparation import NEW_CRD_SECONDS
 from tests.bench.manifests import obj, plan_of, pod, pvc, save
@@ -65,7 +65,7 @@ def kubeconfig():
 
 
 def run(plan, **options):
-    report = Report(Result(benchmark="run", rows=[]))
+    report = Report(RunResult(benchmark="run", rows=[]))
     run_plan(report, plan, replace(USUAL, **options))
     return report.result
 

@@ -22,7 +22,7 @@ from kube.bench.http.load import Generator
 from kube.bench.inputs.nodes import choose_node_groups
 from kube.bench.inputs.plan import FILES, SHIPPED, Plan
 from kube.bench.reporting import compare
-from kube.bench.reporting.results import Result, Row
+from kube.bench.reporting.results import Row, RunResult
 from kube.bench.running import runner
 from kube.bench.running.monitor import OverloadDetector
 from kube.cli.bench import command
@@ -262,7 +262,7 @@ def test_a_watch_that_the_server_ends_resumes_and_misses_no_event(server, monkey
     with Generator() as generator:
         with monkeypatch.context() as patch:
             patch.setattr(streams, "WATCH_SECONDS", 1)
-            watch = streams.Watch(generator, endpoint, "/api/v1/configmaps?labelSelector=a&", start)
+            watch = streams.TimedWatch(generator, endpoint, "/api/v1/configmaps?labelSelector=a&", start)
         watch.dispatch()
         while not watch.resumptions:
             generator.wait()
@@ -404,7 +404,7 @@ def test_two_clusters_alternate_and_share_one_report(options, before, after, mon
     def measure(_python, _name, arguments):
         calls.append(" ".join(arguments).removeprefix("--runs=1 w.yaml "))
         rows = [Row("x", "ms", [12.0 if calls[-1] == after else 10.0])]
-        return Result(benchmark="run/w", rows=rows, server={"address": calls[-1]})
+        return RunResult(benchmark="run/w", rows=rows, server={"address": calls[-1]})
 
     monkeypatch.setattr(command, "measure", measure)
     with socket.create_server(("127.0.0.1", 0)) as listener:

@@ -1,6 +1,6 @@
 import pytest
 
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN
 
@@ -15,10 +15,10 @@ from kube.cel.types import DYN
 )
 def test_an_error_shows_its_line_and_column(source, text):
     with pytest.raises(CompileError) as raised:
-        Environment({"x": DYN}).compile(source)
+        CelEnvironment({"x": DYN}).compile(source)
     assert str(raised.value).startswith(f"ERROR: <input>:{text}")
 
 
 def test_at_most_a_hundred_errors_are_listed():
     with pytest.raises(CompileError, match="20 more errors were truncated"):
-        Environment({}).compile(" && ".join(["y"] * 120))
+        CelEnvironment({}).compile(" && ".join(["y"] * 120))

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from kube.cel.costs import estimate_expression_cost
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError, EvaluationError
 from kube.cel.library.formatting import format_cel_string
 from kube.cel.types import DYN, Kind
@@ -49,7 +49,7 @@ def test_expressions_behave_as_upstream(
 
 def outcome_of(source: str, values: dict[str, Any]) -> tuple[str, str, str, str]:
     try:
-        program = Environment(dict.fromkeys(values, DYN)).compile(source)
+        program = CelEnvironment(dict.fromkeys(values, DYN)).compile(source)
     except CompileError as error:
         return f"? {error}", "", "", ""
     least, most = map(str, estimate_expression_cost(program.tree))

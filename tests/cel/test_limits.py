@@ -2,12 +2,12 @@
 
 import pytest
 
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError, CostExceeded
 from kube.cel.types import DYN, STRING
 from tests.work import count_calls
 
-ENVIRONMENT = Environment({"x": DYN, "text": STRING})
+ENVIRONMENT = CelEnvironment({"x": DYN, "text": STRING})
 VALUES = {"x": {"list": list(range(2000)), "text": "a" * 1000}, "text": "a" * 1000}
 DOUBLED = ".map(a, a + a)" * 30
 NESTED = "[[1]]" + ".map(a, [a, a])" * 30

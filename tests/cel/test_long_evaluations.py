@@ -4,11 +4,11 @@ import pytest
 
 from kube.base.concurrency.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
 from kube.base.concurrency.offload import offload
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CostExceeded
 from kube.cel.types import DYN
 
-LONG = Environment({"a": DYN}).compile("a.all(x, a.all(y, y >= 0))")
+LONG = CelEnvironment({"a": DYN}).compile("a.all(x, a.all(y, y >= 0))")
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ def test_evaluation_cost_counts_against_the_loop_budget(work):
 )
 def test_a_long_evaluation_stops(work, source):
     with pytest.raises(TooSlowForLoopError):
-        Environment({"a": DYN}).compile(source).evaluate({"a": list(range(300))})
+        CelEnvironment({"a": DYN}).compile(source).evaluate({"a": list(range(300))})
 
 
 async def test_off_the_loop_the_whole_budget_applies():

@@ -8,22 +8,22 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError, EvaluationError
 from kube.cel.types import DOUBLE, DYN, INT, list_of
 
-numbers = Environment({"a": INT, "b": INT})
+numbers = CelEnvironment({"a": INT, "b": INT})
 ARITHMETIC = [(apply, numbers.compile(f"a {sign} b")) for sign, apply in (("+", add), ("-", sub), ("*", mul))]
 DIVISION = numbers.compile("a / b * b + a % b == a && (a % b == 0 || (a % b < 0) == (a < 0))")
-QUANTIFIERS = Environment({"list": list_of(INT)}).compile(
+QUANTIFIERS = CelEnvironment({"list": list_of(INT)}).compile(
     "list.all(i, i > 0) == !list.exists(i, !(i > 0))"
     " && list.exists_one(i, i > 0) == (list.filter(i, i > 0).size() == 1)"
     " && list.map(i, i > 0, i * 2) == list.filter(i, i > 0).map(i, i * 2)"
     " && list.transformList(i, v, v) == list"
 )
-TREES = Environment({"left": DYN, "right": DYN})
+TREES = CelEnvironment({"left": DYN, "right": DYN})
 EQUALITY = TREES.compile("left == right")
-TEXTS = Environment({"x": DOUBLE}).compile("double(string(x))")
+TEXTS = CelEnvironment({"x": DOUBLE}).compile("double(string(x))")
 int64 = st.integers(-(1 << 63), (1 << 63) - 1)
 json = st.recursive(
     st.none() | st.booleans() | st.integers(-9, 9) | st.text(max_size=3),

@@ -3,7 +3,7 @@
 import asyncio
 from urllib.parse import parse_qsl, urlsplit
 
-from kube.cli.blocking_client import BlockingClient
+from kube.cli.blocking_client import ShortCommandClient
 from kube.client.kubeconfig.connection import Connection
 from tests.apiserver.webhook.servers import answer, serve
 from tests.option_pairs import cases
@@ -27,7 +27,7 @@ OWN_HEADERS = {"accept-encoding", "user-agent", "content-length", "content-type"
 
 
 def send(connection, request, *, is_direct):
-    with BlockingClient(connection) as client:
+    with ShortCommandClient(connection) as client:
         client._is_direct &= is_direct
         return client.send(**{"method": "GET", "path": "/api", **request})
 

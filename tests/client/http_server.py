@@ -13,7 +13,7 @@ from memory_api import MemoryApi
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ListMeta, Status
-from kube.client.interface import ObjectList, Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, ObjectList, Patch, RequestOptions
 
 Override = Callable[[web.Request], Awaitable[web.StreamResponse | None]]
 
@@ -59,7 +59,7 @@ class HTTPServer:
         except ApiError as error:
             return json(error.to_status(), error.code)
 
-    async def parse(self, request: web.Request) -> Request:
+    async def parse(self, request: web.Request) -> ApiRequest:
         parts = request.path.strip("/").split("/")
         group, version, rest = (
             ("", parts[1], parts[2:]) if parts[0] == "api" else (parts[1], parts[2], parts[3:])
@@ -85,7 +85,7 @@ class HTTPServer:
         elif data:
             body = serializer.decode(resource.type, data)
         query = request.query
-        return Request(
+        return ApiRequest(
             verb=verb,
             resource=resource,
             namespace=namespace,
@@ -101,7 +101,7 @@ class HTTPServer:
             ),
         )
 
-    async def stream(self, request: web.Request, call: Request) -> web.StreamResponse:
+    async def stream(self, request: web.Request, call: ApiRequest) -> web.StreamResponse:
         queue: asyncio.Queue[Any] = asyncio.Queue()
 
         class Sink:
@@ -132,7 +132,7 @@ def json(obj: Any, status: int = 200, headers: dict[str, str] | None = None) -> 
     )
 
 
-def answer_of(call: Request, answer: Any) -> web.Response:
+def answer_of(call: ApiRequest, answer: Any) -> web.Response:
     if not isinstance(answer, ObjectList):
         return json(answer, 201 if call.verb == "create" else 200)
     metadata = ListMeta(resource_version=answer.resource_version, continue_=answer.continue_)

@@ -17,7 +17,7 @@ from kube.apimachinery import errors, fields, labels
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.watch import WatchEvent
-from kube.client.interface import ObjectList, Patch, Request, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, Patch, WatchSink
 
 Place = tuple[tuple[str, str, str], str, str]
 
@@ -30,7 +30,7 @@ class MemoryApi:
         self.objects: dict[Place, Any] = {}
         self.history: list[tuple[int, Resource, WatchEvent[Any], Any]] = []
         self.watchers: list[_Watcher] = []
-        self.requests: list[Request] = []
+        self.requests: list[ApiRequest] = []
         self.faults: list[tuple[str, ApiError]] = []
         self.gate: asyncio.Event | None = None
         self.uids = 0
@@ -108,7 +108,7 @@ class MemoryApi:
 class _Watcher:
     """One watch. An object that no longer matches its selectors is reported as deleted."""
 
-    def __init__(self, api: MemoryApi, request: Request, sink: WatchSink) -> None:
+    def __init__(self, api: MemoryApi, request: ApiRequest, sink: WatchSink) -> None:
         self.api = api
         self.request = request
         self.sink = sink
@@ -134,7 +134,7 @@ class _Watcher:
             self.api.watchers.remove(self)
 
 
-def matcher(request: Request) -> Callable[[Any], bool]:
+def matcher(request: ApiRequest) -> Callable[[Any], bool]:
     by_label = labels.parse_label_selector(request.options.label_selector)
     by_field = fields.parse_field_selector(request.options.field_selector)
 
@@ -161,11 +161,11 @@ class MemoryTransport:
         self.api = api
         self.closed = False
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         await self._arrive(request)
         return getattr(self, f"_{request.verb}")(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> _Watcher:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> _Watcher:
         await self._arrive(request)
         api = self.api
         watcher = _Watcher(api, request, sink)
@@ -195,7 +195,7 @@ class MemoryTransport:
         self.closed = True
         self.api.close_watches()
 
-    async def _arrive(self, request: Request) -> None:
+    async def _arrive(self, request: ApiRequest) -> None:
         api = self.api
         api.requests.append(request)
         await asyncio.sleep(0)
@@ -206,16 +206,16 @@ class MemoryTransport:
                 del api.faults[at]
                 raise error
 
-    def _place(self, request: Request) -> Place:
+    def _place(self, request: ApiRequest) -> Place:
         return (request.resource.gvr, request.namespace, request.name)
 
-    def _get(self, request: Request) -> Any:
+    def _get(self, request: ApiRequest) -> Any:
         found = self.api.objects.get(self._place(request))
         if found is None:
             raise errors.not_found(request.resource.group_resource, request.name)
         return found
 
-    def _list(self, request: Request) -> ObjectList[Any]:
+    def _list(self, request: ApiRequest) -> ObjectList[Any]:
         version = request.options.resource_version
         if version not in (None, "", "0") and int(version) > self.api.revision:
             raise errors.resource_version_too_large_error(int(version), self.api.revision, 1)
@@ -227,7 +227,7 @@ class MemoryTransport:
         )
         return ObjectList(items, str(self.api.revision))
 
-    def _create(self, request: Request) -> Any:
+    def _create(self, request: ApiRequest) -> Any:
         obj = request.body
         metadata = obj.metadata
         name = metadata.name or f"{metadata.generate_name}{self.api.revision}"
@@ -237,7 +237,7 @@ class MemoryTransport:
             raise errors.already_exists(request.resource.group_resource, name)
         return self.api.put(msgspec.structs.replace(obj, metadata=metadata))
 
-    def _update(self, request: Request) -> Any:
+    def _update(self, request: ApiRequest) -> Any:
         current = self._get(request)
         version = request.body.metadata.resource_version
         if version and version != current.metadata.resource_version:
@@ -246,7 +246,7 @@ class MemoryTransport:
             return self.api.put(msgspec.structs.replace(current, status=request.body.status))
         return self.api.put(request.body)
 
-    def _patch(self, request: Request) -> Any:
+    def _patch(self, request: ApiRequest) -> Any:
         current = self._get(request)
         assert isinstance(request.body, Patch)
         tree = msgspec.json.decode(msgspec.json.encode(current))
@@ -257,7 +257,7 @@ class MemoryTransport:
             return obj
         return self.api.put(obj)
 
-    def _delete(self, request: Request) -> Any:
+    def _delete(self, request: ApiRequest) -> Any:
         self.api.remove(self._get(request))
         return Status(status="Success")
 

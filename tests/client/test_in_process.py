@@ -26,7 +26,7 @@ from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.registry.table import install_resource
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.chance import SeededRandom
@@ -67,7 +67,7 @@ async def world() -> AsyncIterator[World]:
         for group, plural in SERVED:
             row = table.get(group, "v1", plural)
             assert row is not None
-            install_resource(registry, row, factory.storage, Strategy(row))
+            install_resource(registry, row, factory.storage, RegistryStrategy(row))
         verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(3))
         made = World(hasty, verbs, table)
         yield made

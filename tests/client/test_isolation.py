@@ -12,7 +12,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.concurrency.cost import SLICE
-from kube.client.interface import Patch, Request
+from kube.client.interface import ApiRequest, Patch
 from kube.client.isolation import CopyingTransport, wait_for_time_to_convert
 from kube.sdk.client import Client
 from kube.sdk.sources import read_objects
@@ -123,7 +123,7 @@ async def test_a_restored_instance_is_invalid_in_the_same_way_as_any_other():
     ],
 )
 async def test_a_request_that_its_program_cannot_change_is_not_copied(api, fields):
-    request = Request(resource=api.row(api.put(pod())), namespace="default", name="a", **fields)
+    request = ApiRequest(resource=api.row(api.put(pod())), namespace="default", name="a", **fields)
     await CopyingTransport(api.transport()).call(request)
     assert api.requests[0] is request
 

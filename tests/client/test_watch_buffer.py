@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from kube.client.errors import WatchFellBehindError
-from kube.client.interface import Request
-from kube.client.watch import DEFAULT_BUFFER, Watch
+from kube.client.interface import ApiRequest
+from kube.client.watch import DEFAULT_BUFFER, ClientWatch
 from tests.client.test_watch_state import ADDED
 from tests.sdk.test_triggers import CONFIG_MAPS
 
@@ -20,7 +20,9 @@ async def start_watch(buffer):
         flows.append(request.flow)
         return SimpleNamespace(cancel=lambda: None)
 
-    started = Watch(SimpleNamespace(watch=watch), Request(verb="watch", resource=CONFIG_MAPS), buffer)
+    started = ClientWatch(
+        SimpleNamespace(watch=watch), ApiRequest(verb="watch", resource=CONFIG_MAPS), buffer
+    )
     await started.start()
     return started, flows[0]
 

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from kube import ApiError, Cluster, ImageRule
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.pod_backend import PodBackend
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeUnavailableError
@@ -23,7 +23,7 @@ LISTEN = ("127.0.0.1", 0)
 async def test_a_program_needs_its_token_and_a_running_cluster(tmp_path):
     async with create_cluster(nodes=0) as cluster:
         backend = PodBackend(cluster.loopback, tmp_path / "missing")
-        request = Request(verb="list", resource=cluster.reader.resource("pods"))
+        request = ApiRequest(verb="list", resource=cluster.reader.resource("pods"))
         with pytest.raises(ApiError, match="Unauthorized"):
             await backend.call(request, None, [])
     with pytest.raises(ApiError, match="not running"):

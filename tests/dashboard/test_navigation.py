@@ -4,7 +4,7 @@ import pytest
 
 from kube import Cluster
 from kube.bench.reporting import page as report
-from kube.bench.reporting.results import Result, Row
+from kube.bench.reporting.results import Row, RunResult
 from tests.dashboard.test_dashboard import LOCAL, ROWS, STILL, TEXT, browsing, click, enter, serving
 
 pytestmark = pytest.mark.long
@@ -213,7 +213,7 @@ async def test_the_tables_of_a_benchmarks_report_fit_their_cards_on_a_phone(tmp_
     summary = [["work", "kube-actors", "Kubernetes", "ratio", "range", "CPU ratio"]]
     summary.append(["custom resources: patch", "12,404/s", "11,862/s", "5.47", "3.7-6.6", "10.48"])
     (path := tmp_path / "report.html").write_text(
-        report.page("run", [Result(benchmark="run", rows=rows, summary=summary)]), "utf-8"
+        report.page("run", [RunResult(benchmark="run", rows=rows, summary=summary)]), "utf-8"
     )
     async with browsing() as browser:
         await browser.emulate_width(390)

@@ -4,13 +4,13 @@ import dns.message
 import dns.rcode
 import dns.rrset
 
-from kube.dns.cache import Cache
+from kube.dns.cache import DnsCache
 from tests.models import for_each_seed
 
 
 @for_each_seed
 def test_a_response_is_kept_for_its_shortest_ttl_but_for_five_to_thirty_seconds(rng):
-    cache, kept = Cache(), {}
+    cache, kept = DnsCache(), {}
     for now, name in enumerate(rng.choices(["a.test.", "b.test."], k=150)):
         question = (name, "A", False)
         response, end = kept.get(name, (None, 0))

@@ -7,7 +7,7 @@ import dns.message
 import pytest
 
 from kube.dns.messages import add_answer_records, encode_within_size_limit
-from kube.dns.zone import Answer, Record
+from kube.dns.zone import DnsAnswer, Record
 
 NAME = "web.example.com"
 ADDRESS = Record(NAME, "A", 30, ("192.0.2.1",))
@@ -23,10 +23,10 @@ def build_response(answer):
 @pytest.mark.parametrize(
     ("answer", "sizes", "is_truncated"),
     [
-        (Answer(records=[ADDRESS], additional=[ADDRESS]), [1, 0, 1], False),
-        (Answer(records=[ADDRESS], additional=[HUGE]), [1, 0, 0], False),
-        (Answer(records=[ADDRESS], authority=[HUGE]), [1, 0, 0], False),
-        (Answer(records=[HUGE]), [0, 0, 0], True),
+        (DnsAnswer(records=[ADDRESS], additional=[ADDRESS]), [1, 0, 1], False),
+        (DnsAnswer(records=[ADDRESS], additional=[HUGE]), [1, 0, 0], False),
+        (DnsAnswer(records=[ADDRESS], authority=[HUGE]), [1, 0, 0], False),
+        (DnsAnswer(records=[HUGE]), [0, 0, 0], True),
     ],
 )
 def test_only_the_loss_of_an_answer_counts_as_truncation(answer, sizes, is_truncated):
@@ -36,4 +36,4 @@ def test_only_the_loss_of_an_answer_counts_as_truncation(answer, sizes, is_trunc
 
 
 def test_records_keep_the_case_of_the_question():
-    assert build_response(Answer(records=[ADDRESS])).answer[0].name.to_text() == "WEB.EXAMPLE.COM."
+    assert build_response(DnsAnswer(records=[ADDRESS])).answer[0].name.to_text() == "WEB.EXAMPLE.COM."

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.etcd.urls import (
-    AddressError,
+    EtcdAddressError,
     parse_initial_cluster,
     parse_urls,
     split_url,
@@ -32,7 +32,7 @@ from kube.store.errors import BadMemberURLsError
     ],
 )
 def test_a_bad_url_is_refused_with_the_reason(text: str, reason: str) -> None:
-    with pytest.raises(AddressError, match=reason):
+    with pytest.raises(EtcdAddressError, match=reason):
         parse_urls(text)
     with pytest.raises(BadMemberURLsError):
         validate_member_urls((text,))
@@ -59,7 +59,7 @@ def test_urls_are_sorted_and_have_no_path() -> None:
     ],
 )
 def test_a_bad_initial_cluster_is_refused_with_the_reason(text: str, reason: str) -> None:
-    with pytest.raises(AddressError, match=reason):
+    with pytest.raises(EtcdAddressError, match=reason):
         parse_initial_cluster(text)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from kube.health import blocked_loop
 from kube.health.blocked_loop import Probe, judge_probes
-from kube.health.ledger import Entry
+from kube.health.ledger import HealthEntry
 
 
 def test_only_the_code_of_the_user_is_reported_and_only_once(monkeypatch, caplog):
@@ -69,7 +69,7 @@ def test_only_the_code_of_the_user_is_reported_and_only_once(monkeypatch, caplog
     ],
 )
 def test_the_loop_is_judged_by_long_and_by_repeated_stalls(probes, status, detail):
-    entry = Entry()
+    entry = HealthEntry()
     judge_probes(probes, entry)
     assert entry.status == status
     assert detail in entry.details[0]

@@ -28,7 +28,7 @@ from kube.apimachinery.regexp import RegexpError, compile_regexp
 from kube.client import manifest
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.connection import Connection
 from kube.cri.images import unpack
@@ -277,7 +277,7 @@ async def _request(data: bytes) -> None:
 
     await (runner := web.ServerRunner(web.Server(respond))).setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()
-    outgoing, request = HTTPRequest("GET", "/", (), b"", ""), Request(verb="get", resource=BUILTIN[0])
+    outgoing, request = HTTPRequest("GET", "/", (), b"", ""), ApiRequest(verb="get", resource=BUILTIN[0])
     async with aclosing(HTTPTransport(Connection(f"http://127.0.0.1:{runner.addresses[0][1]}"))) as transport:
         with suppress(ApiError):
             await transport.get_raw("/")

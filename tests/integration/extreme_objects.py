@@ -8,7 +8,7 @@ accepted after a few attempts.
 import re
 from copy import deepcopy
 
-from kube.api.schema import Field, GoType, fields_of
+from kube.api.schema import GoType, SchemaField, fields_of
 from tests.apiserver.every_resource import TABLE_OF_ROWS
 
 LABEL = "l" * 63
@@ -121,7 +121,7 @@ class Extremes:
         tree[field.json] = self.value(field, inner.wrappers, len(path))
         return path
 
-    def value(self, field: Field, wrappers, depth):
+    def value(self, field: SchemaField, wrappers, depth):
         chance = self.chance
         if wrappers:
             rest = wrappers[1:]

@@ -24,7 +24,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import Request, Transport
+from kube.client.interface import ApiRequest, Transport
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.client.leaderelection.elector import LeaderElector
 from kube.cluster.plan import ClusterExtensions
@@ -136,7 +136,7 @@ class Interrupted(Cluster):
         class Once:
             watch = staticmethod(transport.watch)
 
-            async def call(self, request: Request) -> Any:
+            async def call(self, request: ApiRequest) -> Any:
                 if request.verb == "list" and request.resource.plural == "leases" and not cluster.lost:
                     cluster.lost += 1
                     raise ConnectionFailedError("lost")

@@ -19,7 +19,7 @@ import kube
 from benchmarks.cluster.soak import Load, definition, new_cluster, session_of
 from kube import Cluster
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.api.apiextensions.served_resources import CustomResource
+from kube.api.apiextensions.served_resources import ServedCustomResource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.accessor import owner_reference
@@ -118,7 +118,7 @@ def remains_of(group):
     return [
         each
         for each in gc.get_objects()
-        if (type(each) is CustomResource and each.group == group)
+        if (type(each) is ServedCustomResource and each.group == group)
         or (type(each) is GraphNode and each.identity.api_version == f"{group}/v1")
     ]
 

@@ -12,7 +12,7 @@ from kube import Cluster, Snapshot
 from kube.api.helpers.simulated_exits import NEVER_EXITS
 from kube.apimachinery import serializer
 from kube.apimachinery.meta.accessor import has_condition
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.simulation import LoopClock
 from tests.cluster.harness import on_virtual_time
 
@@ -47,7 +47,7 @@ async def create_and_list_warnings(cluster, tree):
     kind = type(await client.create(tree, dry_run=True))
     body = serializer.decode(kind, json.dumps(tree).encode())
     await client.transport.call(
-        Request(
+        ApiRequest(
             verb="create", resource=client.resource(kind), namespace="default", body=body, warnings=warnings
         )
     )

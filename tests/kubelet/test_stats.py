@@ -8,7 +8,7 @@ import pytest
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats, PsiData, PsiStats
+from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, PsiData, PsiStats, RuntimeContainerStats
 from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
 from kube.kubelet.stats.pages import StatsHandler
 from kube.kubelet.stats.usage import NodeUsage, UsageCollector, sum_usage
@@ -29,7 +29,7 @@ class Runtime:
         if not self.used:
             raise RuntimeServiceError("the runtime is down")
         containers = [
-            ContainerStats(
+            RuntimeContainerStats(
                 name, name, cpu=CpuUsage(self.now, int(used * SECOND)), memory=MemoryUsage(self.now, 10)
             )
             for name, used in self.used.items()

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from kube.scenarios.result import Availability, Result
+from kube.scenarios.result import Availability, ScenarioResult
 from kube.scenarios.run import simulate
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
@@ -55,10 +55,10 @@ def write(folder: Path, *objects: dict[str, Any], **fields: Any) -> Path:
     return path
 
 
-def play(folder: Path, *objects: dict[str, Any], **fields: Any) -> Result:
+def play(folder: Path, *objects: dict[str, Any], **fields: Any) -> ScenarioResult:
     return simulate(write(folder, *objects, **fields))
 
 
-def of(result: Result, name: str) -> Availability:
+def of(result: ScenarioResult, name: str) -> Availability:
     (found,) = (each for each in result.availability if each.name == name)
     return found

@@ -9,9 +9,9 @@ from kube.scenarios.ledger import Omission
 from kube.scenarios.result import (
     Availability,
     AvailabilityGap,
-    Cause,
     DrainImpact,
-    Result,
+    GapCause,
+    ScenarioResult,
     StepResult,
     WaitTimes,
     WorkloadResult,
@@ -27,7 +27,7 @@ def gap(ready, desired=4, begin=13, end=43, reason="Evicted"):
         ready=ready,
         desired=desired,
         downtime=downtime,
-        causes=(Cause(reason, f"{reason}."),),
+        causes=(GapCause(reason, f"{reason}."),),
     )
 
 
@@ -81,7 +81,7 @@ def result(*availability, **fields):
         "simulated": 600,
         "waits": waits(0),
     }
-    return Result(seed=1, duration=600, period=600, availability=availability, **defaults | fields)
+    return ScenarioResult(seed=1, duration=600, period=600, availability=availability, **defaults | fields)
 
 
 def input_pod(workload="web", *reasons, node="a1", is_displaced=True, name="", **metadata):

@@ -9,7 +9,7 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.cli.simulate.process import format_summary
 from kube.scenarios.reporting.report import render_html_report
 from kube.scenarios.reporting.verdict import format_headline
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 from kube.scenarios.run import simulate
 from tests.scenarios.objects import play, workload, write
 from tests.scenarios.questions import dumps
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.long
 DRAIN = [{"at": "10s", "drain": "a1"}]
 
 
-def play_dump(folder: Path, objects: list[Tree], accept: str = "", **fields: Any) -> Result:
+def play_dump(folder: Path, objects: list[Tree], accept: str = "", **fields: Any) -> ScenarioResult:
     return simulate(write(folder, origin=dumps.write_dump(folder, objects), **fields), accept=accept)
 
 

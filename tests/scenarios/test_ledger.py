@@ -4,7 +4,7 @@ import pytest
 
 from kube.scenarios.ledger import (
     NOT_ASKED,
-    Ledger,
+    EvidenceLedger,
     Omission,
     compute_verdict,
     parse_accepted_reasons,
@@ -13,7 +13,7 @@ from kube.scenarios.reporting.unchecked import describe_unchecked
 
 
 def test_an_empty_ledger_and_a_subject_without_evidence_are_no_yes() -> None:
-    ledger = Ledger()
+    ledger = EvidenceLedger()
     assert compute_verdict(ledger.close()) == "unchecked"
     ledger.hold("pod/a")
     assert compute_verdict(ledger.close()) == "holds"
@@ -22,7 +22,7 @@ def test_an_empty_ledger_and_a_subject_without_evidence_are_no_yes() -> None:
 
 
 def test_a_failure_outweighs_an_omission_and_cannot_be_accepted() -> None:
-    ledger = Ledger()
+    ledger = EvidenceLedger()
     ledger.fail("pod/a", "too-few-ready")
     ledger.leave_unchecked("pod/a", Omission("volume"))
     ledger.hold("pod/a")
@@ -30,7 +30,7 @@ def test_a_failure_outweighs_an_omission_and_cannot_be_accepted() -> None:
 
 
 def test_every_reason_of_an_entry_must_be_accepted() -> None:
-    ledger = Ledger()
+    ledger = EvidenceLedger()
     ledger.leave_unchecked("pod/irrelevant", Omission(NOT_ASKED))
     for name in ("pod/db-0", "pod/db-1"):
         ledger.open(name, "statefulset/db")

@@ -9,7 +9,7 @@ from kube.apimachinery.config_files import ConfigFileError
 from kube.controllers.initializers import ControllerSettings, controller_factories
 from kube.controllers.names import select_enabled_controllers
 from kube.scenarios.reporting.summary import describe_non_availability_problems, format_key_figures
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 from kube.scenarios.run import simulate
 from kube.scenarios.virtual_cluster import DISABLED_CONTROLLERS
 from tests.scenarios.objects import play, workload
@@ -37,18 +37,18 @@ failures:
 TASKS = "time,duration,cpu,count\n2m,3m,4,3\n"
 
 
-def run(folder: Path, text: str = SCENARIO, **settings: int) -> Result:
+def run(folder: Path, text: str = SCENARIO, **settings: int) -> ScenarioResult:
     (folder / "s.yaml").write_text(text)
     (folder / "tasks.csv").write_text(TASKS)
     return simulate(folder / "s.yaml", **settings)
 
 
 @pytest.fixture(scope="module")
-def result(tmp_path_factory: pytest.TempPathFactory) -> Result:
+def result(tmp_path_factory: pytest.TempPathFactory) -> ScenarioResult:
     return run(tmp_path_factory.mktemp("scenario"))
 
 
-def test_a_run_reports_the_outcomes_of_the_pods(result: Result) -> None:
+def test_a_run_reports_the_outcomes_of_the_pods(result: ScenarioResult) -> None:
     """Half of the nodes fail. Their four pods are replaced after the usual five minutes, and get the rest of the room."""
     web, task = result.workloads
     assert (web.name, task.name) == ("web", "task")
@@ -60,7 +60,7 @@ def test_a_run_reports_the_outcomes_of_the_pods(result: Result) -> None:
     assert task.waits.longest == pytest.approx(600, abs=1)
 
 
-def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> None:
+def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: ScenarioResult) -> None:
     """They stay until the end, because no kubelet confirms their deletion."""
     web, task = result.workloads
     assert (web.unready, web.still_unready, task.unready) == (4, 4, 0)
@@ -73,7 +73,7 @@ def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> Non
     assert ("pods were not ready", "4") in format_key_figures(result)
 
 
-def test_a_run_reports_the_state_of_the_nodes(result: Result) -> None:
+def test_a_run_reports_the_state_of_the_nodes(result: ScenarioResult) -> None:
     assert [(row.names, row.zone) for row in result.nodes] == [
         (("node-0",), "a"),
         (("node-2",), "a"),
@@ -88,7 +88,7 @@ def test_a_run_reports_the_state_of_the_nodes(result: Result) -> None:
     assert (outage.begin, outage.end, outage.what) == (60, 720, "zone b without power")
 
 
-def test_the_seed_decides_everything(result: Result, tmp_path: Path) -> None:
+def test_the_seed_decides_everything(result: ScenarioResult, tmp_path: Path) -> None:
     assert msgspec.json.encode(run(tmp_path)) == msgspec.json.encode(result)
 
 

@@ -12,7 +12,7 @@ import numpy as np
 from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Node, Pod
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.evaluation import NodeFilterScoreResults
 from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
@@ -25,7 +25,7 @@ def differences(scheduler: Scheduler, nodes: Iterable[Node], pods: Iterable[Pod]
     """One line for each difference from these objects, which are all nodes and pods. No binding may be in progress."""
     scheduler.nominations.remove_all_from_cache()
     cache, queue, cycles = scheduler.cache, scheduler.queue, scheduler.cycles
-    expected = Cache()
+    expected = SchedulerCache()
     for node in nodes:
         expected.put_node(node)
     waiting: dict[str, Pod] = {}
@@ -49,7 +49,7 @@ def _named(pod: Pod) -> str:
     return f"pod {pod.metadata.namespace}/{pod.metadata.name} ({pod.metadata.uid})"
 
 
-def _pods(cache: Cache, expected: Cache) -> Iterator[str]:
+def _pods(cache: SchedulerCache, expected: SchedulerCache) -> Iterator[str]:
     for assigned in cache:
         if assigned.assumed:
             yield f"{_named(assigned.pod)} is assumed on {assigned.node} and not confirmed"
@@ -63,7 +63,7 @@ def _pods(cache: Cache, expected: Cache) -> Iterator[str]:
             yield f"{_named(assigned.pod)} is on {assigned.node} and counts on {known.node}"
 
 
-def _columns(cache: Cache, expected: Cache) -> Iterator[str]:
+def _columns(cache: SchedulerCache, expected: SchedulerCache) -> Iterator[str]:
     found, wanted = cache.columns, expected.columns
     for name in sorted({*found.row_of, *wanted.row_of}):
         if name not in wanted.row_of:

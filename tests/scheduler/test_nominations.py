@@ -2,13 +2,13 @@
 
 from scheduler_objects import node, pod
 
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.nominations import Nominations
 
 
 def test_after_hiding_no_nomination_counts():
     """Even if the pod that saw the cache last is the first nominated one of its priority."""
-    cache = Cache()
+    cache = SchedulerCache()
     cache.put_node(node("a"))
     nominations = Nominations(cache)
     first, second = pod("first", priority=5), pod("second", priority=5)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod, reasons
 
 from kube.api.types.core_v1 import ContainerStatus, PodStatus, Toleration
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.instructions import (
@@ -208,7 +208,7 @@ class WaitsForALabel:
         return self.status if self.gates else SUCCESS
 
     def events_to_register(self):
-        event = ClusterEvent(Resource.ASSIGNED_POD, ActionType.UPDATE_POD_LABEL)
+        event = ClusterEvent(EventResource.ASSIGNED_POD, ActionType.UPDATE_POD_LABEL)
         return (ClusterEventWithHint(event, self._has_label),)
 
     def _has_label(self, _pod, _old, new):

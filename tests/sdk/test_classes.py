@@ -17,7 +17,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap, PodTemplateSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.classes.transport import ClassTransport
-from kube.client.interface import ObjectList, Request
+from kube.client.interface import ApiRequest, ObjectList
 from kube.testing import KubeServer, shake
 from tests.sdk.sites import OPEN_CRD, Route, Site, SiteSpec, SiteStatus, site, stored
 
@@ -390,7 +390,7 @@ async def test_a_long_list_is_converted_in_batches_if_the_client_has_checkpoints
     server = SimpleNamespace(call=lambda _: asyncio.sleep(0, listed))
     for checkpoint in (None, pause):
         assert (
-            await ClassTransport(server, Site, {}, checkpoint).call(Request(verb="list", resource=None))
+            await ClassTransport(server, Site, {}, checkpoint).call(ApiRequest(verb="list", resource=None))
             == listed
         )
     assert 1 < len(pauses) < 10

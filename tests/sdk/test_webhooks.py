@@ -23,7 +23,7 @@ from kube import (
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.sdk.webhooks import tls_server
-from kube.sdk.webhooks.configuration import Route
+from kube.sdk.webhooks.configuration import WebhookRoute
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import list_functions
 from kube.testing import serving_certificate
@@ -192,9 +192,9 @@ async def test_a_namespace_selector_limits_a_webhook():
     [("/other", b"{}", 404), ("/a", b"{}", 400), ("/a", b"[]", 400), ("/a", b"{", 400)],
 )
 async def test_a_request_that_is_not_a_review_of_a_known_webhook_is_refused(path, body, status):
-    assert (await Reviewer({"/a": Route(ConfigMap, ("", "v1", "configmaps"), None)}, None)(path, body))[
-        0
-    ] == status
+    assert (
+        await Reviewer({"/a": WebhookRoute(ConfigMap, ("", "v1", "configmaps"), None)}, None)(path, body)
+    )[0] == status
 
 
 async def test_the_server_reloads_its_certificate_and_outlasts_a_broken_one(tmp_path, caplog):
@@ -297,7 +297,7 @@ async def test_another_version_without_a_conversion_is_not_a_failure_of_the_func
     request = {"uid": "1", "object": stored(image="a") | {"apiVersion": "example.com/v2"}}
     review = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": request}
     async with aclosing(
-        Reviewer({"/a": Route(Site, ("example.com", "v1", "sites"), hook)}, None)
+        Reviewer({"/a": WebhookRoute(Site, ("example.com", "v1", "sites"), hook)}, None)
     ) as reviewer:
         _, body = await reviewer("/a", json.dumps(review).encode())
     assert (json.loads(body)["response"]["allowed"], list_problems(caplog.records)) == (False, [])

@@ -20,7 +20,7 @@ from kube.store.raft.messages import (
     ConfChangeType,
     ConfState,
     Entry,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.requests import (
     AlarmAction,
@@ -121,7 +121,7 @@ def random_state(seed: int, steps: int = 60) -> StateMachine:
     return machine
 
 
-def decoded(pieces: Iterable[bytes]) -> Snapshot:
+def decoded(pieces: Iterable[bytes]) -> RaftSnapshot:
     decoder = SnapshotDecoder()
     for piece in pieces:
         decoder.feed(piece)
@@ -132,7 +132,7 @@ def decoded(pieces: Iterable[bytes]) -> Snapshot:
 @settings(max_examples=60, deadline=None)
 def test_a_snapshot_round_trips_with_any_chunk_size(seed: int, piece_bytes: int) -> None:
     state = random_state(seed).snapshot()
-    snapshot = Snapshot(10, 3, ConfState((1, 2), (3,)), state)
+    snapshot = RaftSnapshot(10, 3, ConfState((1, 2), (3,)), state)
     pieces = list(codec.encode_snapshot(snapshot, piece_bytes))
     again = decoded(pieces)
     assert again == snapshot
@@ -140,13 +140,15 @@ def test_a_snapshot_round_trips_with_any_chunk_size(seed: int, piece_bytes: int)
 
 
 def test_an_empty_snapshot_is_decoded() -> None:
-    assert decoded(codec.encode_snapshot(Snapshot(conf=ConfState((1,))))) == Snapshot(conf=ConfState((1,)))
+    assert decoded(codec.encode_snapshot(RaftSnapshot(conf=ConfState((1,))))) == RaftSnapshot(
+        conf=ConfState((1,))
+    )
 
 
 def test_a_value_that_is_current_and_in_the_history_is_in_a_snapshot_once() -> None:
     machine = StateMachine(lambda: 0.0)
     machine.apply(Put(b"k", b"x" * 10_000))
-    pieces = list(codec.encode_snapshot(Snapshot(1, 1, ConfState(), machine.snapshot())))
+    pieces = list(codec.encode_snapshot(RaftSnapshot(1, 1, ConfState(), machine.snapshot())))
     assert sum(map(len, pieces)) < 11_000
     state = decoded(pieces).data
     assert isinstance(state, StateSnapshot)
@@ -159,13 +161,13 @@ def test_chunks_have_about_the_requested_size() -> None:
     for number in range(100):
         machine.apply(Put(b"k%d" % number, b"x" * 1000))
     machine.apply(Compact(machine.kv.revision))
-    pieces = list(codec.encode_snapshot(Snapshot(1, 1, ConfState(), machine.snapshot()), 5000))
+    pieces = list(codec.encode_snapshot(RaftSnapshot(1, 1, ConfState(), machine.snapshot()), 5000))
     assert max(map(len, pieces)) < 6500
     assert len(pieces) > 15
 
 
 def test_missing_truncated_or_reordered_chunks_are_rejected() -> None:
-    snapshot = Snapshot(1, 1, ConfState(), random_state(4).snapshot())
+    snapshot = RaftSnapshot(1, 1, ConfState(), random_state(4).snapshot())
     pieces = list(codec.encode_snapshot(snapshot, 50))
     for bad in (pieces[:-1], pieces[1:], [], [*pieces, pieces[-1]], [*pieces[:-1], pieces[-1][:-1]]):
         with pytest.raises(CodecError):
@@ -173,7 +175,7 @@ def test_missing_truncated_or_reordered_chunks_are_rejected() -> None:
 
 
 def test_a_newer_format_is_refused_with_both_numbers() -> None:
-    head = next(codec.encode_snapshot(Snapshot(1, 1, ConfState())))
+    head = next(codec.encode_snapshot(RaftSnapshot(1, 1, ConfState())))
     newer = msgspec.msgpack.encode({**msgspec.msgpack.decode(head), "format": codec.FORMAT + 1})
     with pytest.raises(
         CodecError,
@@ -183,7 +185,7 @@ def test_a_newer_format_is_refused_with_both_numbers() -> None:
 
 
 def test_replicas_that_are_decoded_share_their_key_values() -> None:
-    pieces = list(codec.encode_snapshot(Snapshot(1, 1, ConfState(), random_state(5).snapshot())))
+    pieces = list(codec.encode_snapshot(RaftSnapshot(1, 1, ConfState(), random_state(5).snapshot())))
     known: dict = {}
     states = []
     for _ in range(2):

@@ -1,6 +1,6 @@
 """Messages within a process are passed by reference, and their sender is told about lost ones."""
 
-from kube.store.raft.messages import AppendEntries, Entry, Heartbeat, InstallSnapshot, Snapshot
+from kube.store.raft.messages import AppendEntries, Entry, Heartbeat, InstallSnapshot, RaftSnapshot
 from kube.store.transport import Delivery, InProcessTransport, PeerUnreachable, SnapshotDeliveryReport
 
 
@@ -42,9 +42,9 @@ def test_the_sender_is_notified_of_the_result_of_every_snapshot() -> None:
     one, two = Box(), Box()
     transport.attach(1, one)
     transport.attach(2, two)
-    transport.send([InstallSnapshot(2, 1, 1, Snapshot())])
+    transport.send([InstallSnapshot(2, 1, 1, RaftSnapshot())])
     transport.detach(2)
-    transport.send([InstallSnapshot(2, 1, 1, Snapshot())])
+    transport.send([InstallSnapshot(2, 1, 1, RaftSnapshot())])
     assert one.messages == [SnapshotDeliveryReport(2, True), SnapshotDeliveryReport(2, False)]
 
 
@@ -52,5 +52,5 @@ def test_reports_for_a_stopped_sender_are_dropped() -> None:
     transport = InProcessTransport()
     two = Box()
     transport.attach(2, two)
-    transport.send([Heartbeat(3, 1, 1, 0), InstallSnapshot(2, 1, 1, Snapshot())])
-    assert two.messages == [InstallSnapshot(2, 1, 1, Snapshot())]
+    transport.send([Heartbeat(3, 1, 1, 0), InstallSnapshot(2, 1, 1, RaftSnapshot())])
+    assert two.messages == [InstallSnapshot(2, 1, 1, RaftSnapshot())]

@@ -4,7 +4,7 @@ import pytest
 
 from kube.api.types.core_v1 import Service
 from kube.why.services import explain_service, select_pods
-from kube.why.workloads import PodStatusGroup, Workload, add_service_findings
+from kube.why.workloads import PodStatusGroup, WorkloadAnswer, add_service_findings
 from tests.cluster.harness import build_namespaced, create_api
 from tests.why.test_findings import pod
 
@@ -46,6 +46,6 @@ def test_only_what_keeps_clients_from_the_pods_is_reported(service, pods, reason
 async def test_the_service_of_a_workload_is_checked_once_its_pods_are_ready(readiness):
     groups = tuple(PodStatusGroup("Running", each, ("web-0",)) for each in readiness)
     found = await add_service_findings(
-        create_api(build_service())[1], Workload("Deployment", "web", "default", 1, groups, ())
+        create_api(build_service())[1], WorkloadAnswer("Deployment", "web", "default", 1, groups, ())
     )
     assert bool(found.findings) == (readiness == [True])

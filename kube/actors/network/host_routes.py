@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from kube.actors.informer import ListWatchResultMessage, ListWatchScope, WatchStream
+from kube.actors.informer import InformerFeed, ListWatchResultMessage, ListWatchScope
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.api.helpers.nodes import get_node_addresses_of_type
@@ -44,7 +44,7 @@ class HostRoutes(Actor[ListWatchResultMessage | _RetryRouteInstall]):
         self._last_error = ""
 
     def on_start(self) -> None:
-        self._nodes: WatchStream[Node] = WatchStream(
+        self._nodes: InformerFeed[Node] = InformerFeed(
             self.context,
             self._client.transport,
             ListWatchScope(self._client.resource(Node)),

@@ -15,8 +15,8 @@ from zlib import crc32
 
 from msgspec.structs import replace
 
-from kube.actors.controller import ControllerActor, Message, Synced
-from kube.actors.informer import Informer, ListWatchScope, Tell
+from kube.actors.controller import ControllerActor, Message, SourceSynced
+from kube.actors.informer import ActorInformer, ListWatchScope, Tell
 from kube.actors.network.loopback_ports import (
     ForwardingTarget,
     LoopbackPorts,
@@ -68,8 +68,8 @@ class LoadBalancers(ControllerActor):
         selection = ListWatchScope(
             self._client.resource(Service), field_selector=f"spec.type={LOAD_BALANCER}"
         )
-        informer: Informer[Service] = Informer(self.context, self._client.transport, selection)
-        informer.add_handler(NAME, on_change, on_synced=((ref, Synced(NAME)),))
+        informer: ActorInformer[Service] = ActorInformer(self.context, self._client.transport, selection)
+        informer.add_handler(NAME, on_change, on_synced=((ref, SourceSynced(NAME)),))
         self._services = informer.lister
         self.context.tasks.start(informer.run(), name="informer")
         return (NAME,)

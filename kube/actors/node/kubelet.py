@@ -7,7 +7,7 @@ and over HTTP, and with any container runtime (``kube.cri.interface``).
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from kube.actors.informer import ListWatchResultMessage, ListWatchScope, WatchStream
+from kube.actors.informer import InformerFeed, ListWatchResultMessage, ListWatchScope
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
@@ -47,7 +47,7 @@ _POD_CIDR_WAIT_SECONDS: Final = 1.0
 RETRY: Final = Backoff(1.0, 10.0)
 
 
-class Compare(Request[list[str]]):
+class CompareState(Request[list[str]]):
     """Asks the kubelet to recompute its state from scratch and to list any differences.
 
     Safe to send at any time: the check skips pods that are being changed.
@@ -62,7 +62,7 @@ class WaitRegistered(Request[None]):
     """A request that is answered once the kubelet has registered its Node and written its status."""
 
 
-class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
+class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
     """The kubelet actor. Startup completes once the Node is registered. Stopping it leaves the Node, its pods
     and their containers untouched.
 
@@ -92,7 +92,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         self._rng = rng
         self._reader = reader if reader is not None else ReferencedObjectReader(client, state.clock)
         self._workers = workers if workers is not None else PodWorkerTable()
-        self._stream: WatchStream[Pod] | None = None
+        self._stream: InformerFeed[Pod] | None = None
         self._heartbeat: NodeHeartbeat | None = None
         self._cleaned = False
         self._static: StaticPodManager | None = None
@@ -113,7 +113,7 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
         state.helper.start(self)
         if state.config.static_pod_path:
             self._ensure_static_pod_manager().start()
-        self._stream = WatchStream(
+        self._stream = InformerFeed(
             self.context,
             self._client.transport,
             ListWatchScope(
@@ -143,12 +143,14 @@ class Kubelet(Actor[ListWatchResultMessage | Compare | WaitRegistered]):
 
     # Pods
 
-    def receive(self, message: ListWatchResultMessage | Compare | WaitRegistered) -> Reply[list[str]] | None:
+    def receive(
+        self, message: ListWatchResultMessage | CompareState | WaitRegistered
+    ) -> Reply[list[str]] | None:
         if isinstance(message, WaitRegistered):
             return None
         stream = self._stream
         assert stream is not None
-        if isinstance(message, Compare):
+        if isinstance(message, CompareState):
             return self.context.answer_later(self._find_inconsistencies(message.pods), name="compare")
         for old, new in stream.receive(message):
             pod = new if new is not None else old

@@ -17,7 +17,7 @@ from kube.actors.runtime.errors import ActorStoppedError, RestartIntensityError,
 from kube.actors.runtime.supervision import ActorState, Restart, Strategy, Supervision
 
 
-class Phase(Enum):
+class ActorPhase(Enum):
     """How far an actor's current instance has come. A restart leads from BACKING_OFF to STARTING."""
 
     STARTING = auto()
@@ -61,7 +61,7 @@ class Child:
     is_awaited: bool = False
     """Whether a caller waits for the first start. A failure then goes to that caller, and causes no restart."""
     position: int = 0
-    phase: Phase = Phase.STARTING
+    phase: ActorPhase = ActorPhase.STARTING
     is_draining: bool = False
     is_stopping: bool = False
     failure: BaseException | None = None
@@ -73,19 +73,19 @@ class Child:
 
     @property
     def is_active(self) -> bool:
-        return self.phase in (Phase.STARTING, Phase.RUNNING)
+        return self.phase in (ActorPhase.STARTING, ActorPhase.RUNNING)
 
     @property
     def has_instance(self) -> bool:
-        return self.phase not in (Phase.DOWN, Phase.BACKING_OFF, Phase.REMOVED)
+        return self.phase not in (ActorPhase.DOWN, ActorPhase.BACKING_OFF, ActorPhase.REMOVED)
 
     @property
     def state(self) -> ActorState:
         if self.is_stopping or self.is_draining:
-            return ActorState.STOPPED if self.phase is Phase.REMOVED else ActorState.STOPPING
-        if self.phase is Phase.RUNNING:
+            return ActorState.STOPPED if self.phase is ActorPhase.REMOVED else ActorState.STOPPING
+        if self.phase is ActorPhase.RUNNING:
             return ActorState.RUNNING
-        return ActorState.STARTING if self.phase is Phase.STARTING else ActorState.RESTARTING
+        return ActorState.STARTING if self.phase is ActorPhase.STARTING else ActorState.RESTARTING
 
 
 class Instruction(NamedTuple):
@@ -149,9 +149,9 @@ class SupervisorCore:
         return [Instruction(Action.CLOSE_MAILBOX, child), *rest]
 
     def on_started(self, child: Child) -> list[Instruction]:
-        if child.phase is not Phase.STARTING:
+        if child.phase is not ActorPhase.STARTING:
             return []
-        child.phase = Phase.RUNNING
+        child.phase = ActorPhase.RUNNING
         child.is_awaited = False
         return [Instruction(Action.DISPATCH, child), *self._continue_recovery(child)]
 
@@ -168,24 +168,24 @@ class SupervisorCore:
         return self.stop(child, drain=drain) if child.failure is None else []
 
     def on_shut_down(self, child: Child) -> list[Instruction]:
-        assert child.phase is Phase.SHUTTING_DOWN, child
-        child.phase = Phase.DOWN
+        assert child.phase is ActorPhase.SHUTTING_DOWN, child
+        child.phase = ActorPhase.DOWN
         return self._remove(child) if child.is_stopping else self._continue_recovery(child)
 
     def on_backoff_ended(self, child: Child) -> list[Instruction]:
-        assert child.phase is Phase.BACKING_OFF, child
+        assert child.phase is ActorPhase.BACKING_OFF, child
         assert child.recovery is not None
         if self.is_closed or child.recovery.to_shut_down or child.recovery.to_start[0] is not child:
-            child.phase = Phase.DOWN
+            child.phase = ActorPhase.DOWN
             return []
-        child.phase = Phase.STARTING
+        child.phase = ActorPhase.STARTING
         child.failure = None
         return [Instruction(Action.RESTART, child)]
 
     def _begin_recovery(self, child: Child) -> list[Instruction]:
         if child.is_awaited or self.is_closed:
             return self.stop(child)
-        child.phase = Phase.HALTED
+        child.phase = ActorPhase.HALTED
         child.has_caused_restart = True
         if self._plan.strategy is Strategy.ONE_FOR_ONE:
             _Recovery().include([child])
@@ -206,15 +206,15 @@ class SupervisorCore:
             recovery.to_shut_down.pop()
         while recovery.to_start:
             first = recovery.to_start[0]
-            if first.phase not in (Phase.RUNNING, Phase.REMOVED):
-                return self._back_off(first) if first.phase is Phase.DOWN else []
+            if first.phase not in (ActorPhase.RUNNING, ActorPhase.REMOVED):
+                return self._back_off(first) if first.phase is ActorPhase.DOWN else []
             recovery.to_start.popleft().recovery = None
         return []
 
     def _shut_down(self, child: Child) -> list[Instruction]:
-        if child.phase is Phase.SHUTTING_DOWN:
+        if child.phase is ActorPhase.SHUTTING_DOWN:
             return []
-        child.phase = Phase.SHUTTING_DOWN
+        child.phase = ActorPhase.SHUTTING_DOWN
         return [Instruction(Action.HALT, child), Instruction(Action.SHUT_DOWN, child)]
 
     def _back_off(self, child: Child) -> list[Instruction]:
@@ -231,7 +231,7 @@ class SupervisorCore:
             child.has_caused_restart = False
             child.restart_times = [*recent, now]
             seconds = plan.backoff.delay(len(recent), self._rng)
-        child.phase = Phase.BACKING_OFF
+        child.phase = ActorPhase.BACKING_OFF
         return [Instruction(Action.BACK_OFF, child, seconds)]
 
     def _give_up(self, child: Child) -> list[Instruction]:
@@ -239,6 +239,6 @@ class SupervisorCore:
         return [*self.stop(child), Instruction(Action.GIVE_UP, child)]
 
     def _remove(self, child: Child) -> list[Instruction]:
-        child.phase = Phase.REMOVED
+        child.phase = ActorPhase.REMOVED
         del self._children[child]
         return [Instruction(Action.REMOVE, child), *self._continue_recovery(child)]

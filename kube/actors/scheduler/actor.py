@@ -71,7 +71,7 @@ MAX_QUEUED_EVENTS: Final = 100_000
 """The capacity of the Event queue. It is large because pods are scheduled faster than their Events are written."""
 
 
-class WaitSynced(Request[None]):
+class WaitSchedulerSynced(Request[None]):
     """A request that is answered once all informer caches have synced."""
 
 
@@ -92,7 +92,7 @@ class _BackoffExpired(msgspec.Struct, frozen=True):
     """A timer message indicating that a pod's backoff has expired."""
 
 
-Message = WaitSynced | Explain | ObjectChanged | _ContinueScheduling | _BackoffExpired
+Message = WaitSchedulerSynced | Explain | ObjectChanged | _ContinueScheduling | _BackoffExpired
 
 _CONTINUE_SCHEDULING: Final = _ContinueScheduling()
 _ALWAYS_DELIVERED_KINDS: Final = frozenset({"Node", "Pod"})
@@ -234,7 +234,7 @@ class SchedulerActor(Actor[Message]):
     def receive(self, message: Message) -> Reply[None] | Reply[Explanation] | Explanation | list[str] | None:
         """Answer a request. Other messages arrive in ``receive_batch``."""
         match message:
-            case WaitSynced():
+            case WaitSchedulerSynced():
                 # Wait in a separate task. Blocking here would deadlock if the informers need room in this
                 # actor's mailbox.
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")

@@ -11,11 +11,11 @@ from msgspec import Struct
 
 from kube.api.admission.patches import PATCH_RESULT_TYPES, build_patch_cel_environment
 from kube.api.admission.types import NAMESPACE, REQUEST, VARIABLES
-from kube.cel.environment import Environment, Program
+from kube.cel.environment import CelEnvironment, Program
 from kube.cel.errors import CompileError
 from kube.cel.library.authorizer import AUTHORIZER, RESOURCE_CHECK
 from kube.cel.syntax.tree import references_variable
-from kube.cel.types import BOOL, DYN, NULL, STRING, Field, Kind, Type
+from kube.cel.types import BOOL, DYN, NULL, STRING, CelField, Kind, Type
 
 CONDITION_RESULT_TYPES: Final = (BOOL,)
 MESSAGE_RESULT_TYPES: Final = (STRING,)
@@ -55,7 +55,7 @@ class AdmissionCelCompiler:
         without: tuple[str, ...] = (),
     ) -> None:
         self._without = without
-        self._fields: dict[str, Field] = {}
+        self._fields: dict[str, CelField] = {}
         self._variables = dict(_COMMON_VARIABLES)
         if params:
             self._variables["params"] = DYN
@@ -68,7 +68,7 @@ class AdmissionCelCompiler:
         `returns` is empty.
         """
         variables = self._variables | _AUTHORIZER if authorizer else self._variables
-        return self._compile_expression(Environment(variables), source, returns)
+        return self._compile_expression(CelEnvironment(variables), source, returns)
 
     def compile_patch(self, source: str, kind: str) -> CompiledExpression:
         """Compiles a mutation's patch expression. `kind` is the mutation's patchType."""
@@ -79,11 +79,11 @@ class AdmissionCelCompiler:
         """Compile a variable, which later expressions can read as `variables.NAME`."""
         expression = self.compile(source, ANY_RESULT_TYPE)
         found = DYN if expression.program is None else expression.program.result_type
-        self._fields[name] = Field(DYN if found.kind in _KINDS_TREATED_AS_DYN else found, name)
+        self._fields[name] = CelField(DYN if found.kind in _KINDS_TREATED_AS_DYN else found, name)
         return expression
 
     def _compile_expression(
-        self, environment: Environment, source: str, returns: Sequence[Type]
+        self, environment: CelEnvironment, source: str, returns: Sequence[Type]
     ) -> CompiledExpression:
         try:
             program = environment.compile(source, self._without)

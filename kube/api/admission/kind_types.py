@@ -21,7 +21,7 @@ from kube.cel.types import (
     INT,
     STRING,
     TIMESTAMP,
-    Field,
+    CelField,
     Kind,
     Type,
     list_of,
@@ -45,7 +45,7 @@ _SCALARS: Final[Mapping[str, Type | None]] = {
 }
 
 
-class _LazyStructFields(Mapping[str, Field]):
+class _LazyStructFields(Mapping[str, CelField]):
     """The fields of a Go struct. Their CEL types are built lazily on lookup."""
 
     def __init__(self, package: str, name: str, path: str) -> None:
@@ -55,7 +55,7 @@ class _LazyStructFields(Mapping[str, Field]):
         }
         self._path = path
 
-    def __getitem__(self, name: str) -> Field:
+    def __getitem__(self, name: str) -> CelField:
         key = next(
             (
                 key
@@ -74,7 +74,7 @@ class _LazyStructFields(Mapping[str, Field]):
         )
         if found is None:
             raise KeyError(name)
-        return Field(found, key)
+        return CelField(found, key)
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._declared)
@@ -98,7 +98,7 @@ def custom_resource_cel_type(definition: JSONSchemaProps, kind: str) -> Type | N
         Kind.OBJECT, f"{kind}.metadata", fields=_LazyStructFields("meta/v1", "ObjectMeta", f"{kind}.metadata")
     )
     common = {"apiVersion": STRING, "kind": STRING, "metadata": metadata}
-    fields = {**declared.fields, **{name: Field(each, name) for name, each in common.items()}}
+    fields = {**declared.fields, **{name: CelField(each, name) for name, each in common.items()}}
     return Type(Kind.OBJECT, kind, fields=fields)
 
 

@@ -10,22 +10,22 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from kube.apimachinery.json.text import JsonTree
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.library.strings import JSON_PATCH
 from kube.cel.syntax.tree import ListLiteral, Literal, MapLiteral, Node, ObjectLiteral
 from kube.cel.times import format_timestamp
-from kube.cel.types import DYN, STRING, Field, Kind, Type, list_of
-from kube.cel.values import Duration, Timestamp
+from kube.cel.types import DYN, STRING, CelField, Kind, Type, list_of
+from kube.cel.values import DurationValue, Timestamp
 
 _OBJECT_NAME: Final = re.compile(r"\bObject(?:\.[A-Za-z_][A-Za-z0-9_]*)*")
 _NANOSECONDS_PER_SECOND: Final = 10**9
 
 
-class _DynFieldMapping(Mapping[str, Field]):
+class _DynFieldMapping(Mapping[str, CelField]):
     """A field mapping in which every name exists and has the type `dyn`."""
 
-    def __getitem__(self, name: str) -> Field:
-        return Field(DYN, name)
+    def __getitem__(self, name: str) -> CelField:
+        return CelField(DYN, name)
 
     def __iter__(self) -> Iterator[str]:
         return iter(())
@@ -38,10 +38,10 @@ _JSON_PATCH_OPERATION_TYPE: Final = Type(
     Kind.OBJECT,
     "JSONPatch",
     fields={
-        "op": Field(STRING, "op"),
-        "path": Field(STRING, "path"),
-        "from": Field(STRING, "from"),
-        "value": Field(DYN, "value"),
+        "op": CelField(STRING, "op"),
+        "path": CelField(STRING, "path"),
+        "from": CelField(STRING, "from"),
+        "value": CelField(DYN, "value"),
     },
 )
 PATCH_RESULT_TYPES: Final = {
@@ -51,11 +51,11 @@ PATCH_RESULT_TYPES: Final = {
 """The type of a mutation's expression, by its patchType."""
 
 
-def build_patch_cel_environment(variables: Mapping[str, Type], source: str) -> Environment:
+def build_patch_cel_environment(variables: Mapping[str, Type], source: str) -> CelEnvironment:
     """Returns a CEL environment that declares the `Object...` types mentioned in ``source``."""
     names = _OBJECT_NAME.findall(source)
     types = {name: Type(Kind.OBJECT, name, fields=_DynFieldMapping()) for name in names}
-    return Environment(variables, types | {"JSONPatch": _JSON_PATCH_OPERATION_TYPE}, JSON_PATCH)
+    return CelEnvironment(variables, types | {"JSONPatch": _JSON_PATCH_OPERATION_TYPE}, JSON_PATCH)
 
 
 def find_type_name_mismatch(node: Node, place: str = "") -> str:
@@ -93,7 +93,7 @@ def cel_value_to_json(value: Any) -> JsonTree:
         return b64encode(value).decode()
     if isinstance(value, Timestamp):
         return format_timestamp(value)
-    if isinstance(value, Duration):
+    if isinstance(value, DurationValue):
         return f"{value / _NANOSECONDS_PER_SECOND:.9f}".rstrip("0").rstrip(".") + "s"
     if isinstance(value, Sequence) and not isinstance(value, str):
         return [cel_value_to_json(element) for element in value]

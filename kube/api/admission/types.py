@@ -2,14 +2,14 @@
 
 from typing import Final
 
-from kube.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, Field, Kind, Type, list_of, map_of
+from kube.cel.types import BOOL, DYN, INT, STRING, TIMESTAMP, CelField, Kind, Type, list_of, map_of
 
 VARIABLES: Final = "kubernetes.variables"
 _STRING_LIST: Final = list_of(STRING)
 
 
 def build_cel_object_type(name: str, /, **fields: Type) -> Type:
-    named = {key: Field(kind, key) for key, kind in fields.items()}
+    named = {key: CelField(kind, key) for key, kind in fields.items()}
     return Type(Kind.OBJECT, f"kubernetes.{name}", fields=named)
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from kube.api.apiextensions.field_path import resolve_field_path
-from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type
+from kube.api.apiextensions.rule_programs import RuleError, TypedRule, cel_self_type
 from kube.api.releases.features import unavailable_cel_functions
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
@@ -108,7 +108,7 @@ class _SchemaNodeContext:
         count = MAX_REQUEST_BYTES // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.iter_items(self.schema.x_kubernetes_validations):
             self._validate_rule(
-                Rule(source, declared, unavailable_cel_functions(field.features)), place, count
+                TypedRule(source, declared, unavailable_cel_functions(field.features)), place, count
             )
 
     def _child_contexts(self) -> list[_SchemaNodeContext]:
@@ -144,7 +144,7 @@ class _SchemaNodeContext:
         count = None if self.count is None or most is None else min(self.count * max(most, 0), UNLIMITED)
         return _SchemaNodeContext(schema, at, self.findings, declared, count, self.unrelated)
 
-    def _validate_rule(self, rule: Rule, at: Field, count: int) -> None:
+    def _validate_rule(self, rule: TypedRule, at: Field, count: int) -> None:
         source, place, uses_old = rule.source, at.child("rule"), False
         try:
             self._check_and_record_rule_cost(

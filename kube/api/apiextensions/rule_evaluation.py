@@ -17,7 +17,7 @@ from kube.api.apiextensions.correlation import (
     is_unchanged,
 )
 from kube.api.apiextensions.field_path import resolve_field_path
-from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type, has_rules
+from kube.api.apiextensions.rule_programs import RuleError, TypedRule, cel_self_type, has_rules
 from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
@@ -110,11 +110,11 @@ class _CompiledRuleNode:
         self.declared = declared
 
     @cached_property
-    def validation_rules(self) -> tuple[Rule, ...]:
+    def validation_rules(self) -> tuple[TypedRule, ...]:
         declared = self.declared
         if declared is None:
             return ()
-        return tuple(Rule(source, declared) for source in self.schema.x_kubernetes_validations)
+        return tuple(TypedRule(source, declared) for source in self.schema.x_kubernetes_validations)
 
     @cached_property
     def fields(self) -> Mapping[str, _CompiledRuleNode]:
@@ -213,7 +213,7 @@ class _RuleEvaluator:
             if not self._evaluate_rule(rule, program):
                 self._report_violation(rule)
 
-    def _evaluate_rule(self, rule: Rule, program: Program) -> bool:
+    def _evaluate_rule(self, rule: TypedRule, program: Program) -> bool:
         """Evaluates a CEL rule and returns whether the value satisfies it. If the evaluation itself fails,
         reports that error and returns True.
         """
@@ -248,7 +248,7 @@ class _RuleEvaluator:
         else:
             self._report_invalid(f"{error} evaluating rule: {subject}")
 
-    def _report_violation(self, rule: Rule) -> None:
+    def _report_violation(self, rule: TypedRule) -> None:
         """Reports a rule that the value breaks."""
         source, at = rule.source, self.field
         if source.field_path:
@@ -279,7 +279,7 @@ class _RuleEvaluator:
         if stopped:
             raise _BudgetExceededError
 
-    def _evaluate_message_expression(self, rule: Rule) -> str:
+    def _evaluate_message_expression(self, rule: TypedRule) -> str:
         """Returns the result of the rule's messageExpression, or an empty string if the expression is missing
         or unusable. Raises _BudgetExceededError.
         """

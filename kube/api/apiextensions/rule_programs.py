@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.base.on_demand import cached_property
 from kube.cel.costs import estimate_expression_cost
-from kube.cel.environment import Environment, Program
+from kube.cel.environment import CelEnvironment, Program
 from kube.cel.errors import CompileError, ConstantFoldingError
 from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.syntax.tree import references_variable
@@ -41,7 +41,7 @@ class RuleError(ValueError):
 
 
 @dataclass(frozen=True)
-class Rule:
+class TypedRule:
     """A CEL validation rule, together with the type of the values that it checks."""
 
     source: ValidationRule
@@ -79,7 +79,7 @@ class Rule:
     def _compile_cel_expression(self, source: str, subject: str) -> Program:
         old = optional_of(self.declared) if self.source.optional_old_self else self.declared
         try:
-            return Environment({"self": self.declared, "oldSelf": old}).compile(source, self.without)
+            return CelEnvironment({"self": self.declared, "oldSelf": old}).compile(source, self.without)
         except ConstantFoldingError as error:
             raise RuleError(f"{subject or 'program '}instantiation failed: {error}") from None
         except CompileError as error:

@@ -44,7 +44,7 @@ class CustomResourceStatusSubresource(Subresource, frozen=True, kw_only=True):
         return self.own_objects.type
 
 
-class CustomResource(Resource, frozen=True, kw_only=True):
+class ServedCustomResource(Resource, frozen=True, kw_only=True):
     """The resource table entry for one version of a custom resource."""
 
     own_objects: CustomObjectHandler
@@ -109,12 +109,12 @@ def get_version_schema(version: CustomResourceDefinitionVersion) -> JSONSchemaPr
     return None if version.schema is None else version.schema.open_api_v3_schema
 
 
-def storage_resource(crd: CustomResourceDefinition) -> CustomResource:
+def storage_resource(crd: CustomResourceDefinition) -> ServedCustomResource:
     """Returns the resource for the CRD's storage version, which need not be served."""
     return _build_resource(crd, get_storage_version(crd))
 
 
-def iter_served_custom_resources(crd: CustomResourceDefinition) -> Iterator[CustomResource]:
+def iter_served_custom_resources(crd: CustomResourceDefinition) -> Iterator[ServedCustomResource]:
     return (_build_resource(crd, version) for version in crd.spec.versions if version.served)
 
 
@@ -143,7 +143,7 @@ def _without_pruning(schema: JSONSchemaProps) -> JSONSchemaProps:
 
 def _build_resource(
     crd: CustomResourceDefinition, version: CustomResourceDefinitionVersion
-) -> CustomResource:
+) -> ServedCustomResource:
     spec, names = crd.spec, crd.status.accepted_names
     schemas = {f"{spec.group}/{each.name}": _get_served_schema(crd, each) for each in spec.versions}
     objects = CustomObjectHandler(
@@ -154,7 +154,7 @@ def _build_resource(
         schemas=schemas,
         is_converted_by_webhook=spec.conversion is not None and spec.conversion.strategy == "Webhook",
     )
-    return CustomResource(
+    return ServedCustomResource(
         group=spec.group,
         version=version.name,
         kind=names.kind,

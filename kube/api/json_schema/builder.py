@@ -13,7 +13,7 @@ from kube.api import schema
 from kube.api.descriptions import OpenAPITypeDescriptions, TypeDescription
 from kube.api.json_schema.facts import ALSO_REQUIRED, ATOMIC, NOT_REQUIRED, UNIONS
 from kube.api.json_schema.names import META, definition_name
-from kube.api.schema import Field, GoType
+from kube.api.schema import GoType, SchemaField
 
 Schema = dict[str, Any]
 TypeKey = tuple[str, str]
@@ -215,14 +215,14 @@ class SchemaBuilder:
             return [{"group": g, "kind": name, "version": v} for g, v in sorted(self._group_versions)]
         return [{"group": "", "kind": name, "version": "v1"}]
 
-    def _property_schema(self, field: Field, texts: TypeDescription) -> Schema:
+    def _property_schema(self, field: SchemaField, texts: TypeDescription) -> Schema:
         body = self._schema_for_go_type(field, field.type, field.type.wrappers)
         body |= _build_x_kubernetes_extensions(field)
         if self.v3:
             body |= _field_default(field, body)
         return self._wrap_ref_in_all_of(_add_description(body, texts.get_property_description(field.json)))
 
-    def _schema_for_go_type(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
+    def _schema_for_go_type(self, field: SchemaField, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
         """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
         if not wrappers:
             return self._schema_for_named_type(field, kind)
@@ -245,7 +245,7 @@ class SchemaBuilder:
             inner |= _default_from_go_zero_value(kind, inner)
         return self._wrap_ref_in_all_of(inner) if is_list or kind.is_struct else inner
 
-    def _schema_for_named_type(self, field: Field, kind: GoType) -> Schema:
+    def _schema_for_named_type(self, field: SchemaField, kind: GoType) -> Schema:
         if kind.is_struct:
             return self.build_ref_and_register((kind.package, kind.name))
         if kind.name in _DEFINITIONS_BY_TYPE_NAME:
@@ -272,7 +272,7 @@ def _add_description(body: Schema, text: str) -> Schema:
     return body
 
 
-def required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
+def required_field_names(key: str, fields: Iterable[SchemaField]) -> set[str]:
     names = {field.json for field in fields if field.presence in _ALWAYS_ENCODED}
     names |= set(ALSO_REQUIRED.get(key, "").split())
     return names - set(NOT_REQUIRED.get(key, "").split())
@@ -283,7 +283,7 @@ def _build_x_kubernetes_union(discriminator: str, members: Mapping[str, str]) ->
     return {"discriminator": discriminator, **union} if discriminator else union
 
 
-def _build_x_kubernetes_extensions(field: Field) -> Schema:
+def _build_x_kubernetes_extensions(field: SchemaField) -> Schema:
     found: Schema = {}
     if field.list_type:
         found["x-kubernetes-list-type"] = field.list_type
@@ -310,7 +310,7 @@ def _default_from_go_zero_value(kind: GoType, body: Schema) -> Schema:
     )
 
 
-def _field_default(field: Field, body: Schema) -> Schema:
+def _field_default(field: SchemaField, body: Schema) -> Schema:
     """Returns the ``default`` keyword for a field's schema, or ``{}`` if there is none."""
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}

@@ -18,7 +18,7 @@ UNKNOWN: Final = "<unknown>"
 UNSET: Final = "<unset>"
 
 
-class HasMetadata(Protocol):
+class PrintableObject(Protocol):
     @property
     def metadata(self) -> ObjectMeta: ...
 
@@ -115,7 +115,7 @@ def format_time_since(moment: Time | MicroTime | None, now: float) -> str:
     return human_duration(now - to_seconds(moment)) if moment else UNKNOWN
 
 
-def format_age(obj: HasMetadata, now: float) -> str:
+def format_age(obj: PrintableObject, now: float) -> str:
     return format_time_since(obj.metadata.creation_timestamp, now)
 
 
@@ -141,7 +141,7 @@ PLAIN_NAME: Final = build_column("Name", _NAME, "metadata.name")
 def name_column_with_default_marker(*annotations: str) -> Column:
     """Returns a Name column that appends "(default)" if one of the annotations is "true"."""
 
-    def format_name_cell(obj: HasMetadata) -> str:
+    def format_name_cell(obj: PrintableObject) -> str:
         marked = any(obj.metadata.annotations.get(annotation) == "true" for annotation in annotations)
         return f"{obj.metadata.name} (default)" if marked else obj.metadata.name
 

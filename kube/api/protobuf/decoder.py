@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.protobuf.messages import MAGIC, go_type_for_kind
-from kube.api.schema import Field, GoType, protobuf_fields
+from kube.api.schema import GoType, SchemaField, protobuf_fields
 from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values_error
 from kube.apimachinery.serializer import DecodeError
 from kube.apimachinery.time import format_duration, micro_time_from_unix_seconds, time_from_unix_seconds
@@ -114,7 +114,7 @@ def _build_field_setters(package: str, name: str) -> dict[int, _FieldSetter]:
     return {field.proto: _make_field_setter(field) for field in protobuf_fields(package, name) if field.proto}
 
 
-def _make_field_setter(field: Field) -> _FieldSetter:
+def _make_field_setter(field: SchemaField) -> _FieldSetter:
     key, kind = field.json, field.type
     wrappers = tuple(wrapper for wrapper in kind.wrappers if wrapper != "*")
     read = _decoder_for_type(kind)

@@ -12,12 +12,11 @@ from typing import Any, Final
 from kube.api.types.resource_v1 import DeviceSelector
 from kube.api.validation_base.field import Field
 from kube.cel.costs import estimate_expression_cost
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError
 from kube.cel.library.quantity import QUANTITY
 from kube.cel.library.semver import SEMVER
-from kube.cel.types import BOOL, DYN, INT, STRING, Kind, Type, list_of
-from kube.cel.types import Field as Member
+from kube.cel.types import BOOL, DYN, INT, STRING, CelField, Kind, Type, list_of
 
 MAX_SELECTORS: Final = 32
 _MAX_EXPRESSION_BYTES: Final = 10 * 1024
@@ -26,7 +25,7 @@ _MAX_ENTRIES: Final = 32
 _SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
-class _WildcardCelFieldMapping(dict[str, Member]):
+class _WildcardCelFieldMapping(dict[str, CelField]):
     """Returns the same CEL type for every key. The cost estimator can then look up any key of a CEL map."""
 
     def __init__(self, value: Type) -> None:
@@ -34,14 +33,14 @@ class _WildcardCelFieldMapping(dict[str, Member]):
         self._value = value
 
     def get(self, name: str, _: Any = None) -> Any:
-        return Member(self._value, name)
+        return CelField(self._value, name)
 
 
 def _bounded_cel_string_type(length: int) -> Type:
     return Type(Kind.STRING, "string", max_elements=length)
 
 
-def _cel_map_type_keyed_by_domain(value: Type, fields: Mapping[str, Member] | None = None) -> Type:
+def _cel_map_type_keyed_by_domain(value: Type, fields: Mapping[str, CelField] | None = None) -> Type:
     """Returns the CEL type of a nested map: domain -> name -> value."""
     names = Type(
         Kind.MAP, "map", (_bounded_cel_string_type(32), value), fields=fields, max_elements=_MAX_ENTRIES
@@ -54,21 +53,21 @@ _DEVICE: Final = Type(
     Kind.OBJECT,
     "kubernetes.DRADevice",
     fields={
-        "driver": Member(_bounded_cel_string_type(63), "driver"),
-        "allowMultipleAllocations": Member(
+        "driver": CelField(_bounded_cel_string_type(63), "driver"),
+        "allowMultipleAllocations": CelField(
             Type(Kind.BOOL, "bool", max_elements=1), "allowMultipleAllocations"
         ),
-        "attributes": Member(
+        "attributes": CelField(
             _cel_map_type_keyed_by_domain(_ATTRIBUTE, _WildcardCelFieldMapping(_ATTRIBUTE)), "attributes"
         ),
-        "capacity": Member(_cel_map_type_keyed_by_domain(QUANTITY), "capacity"),
+        "capacity": CelField(_cel_map_type_keyed_by_domain(QUANTITY), "capacity"),
     },
 )
 
 
 @cache
-def device_selector_cel_environment() -> Environment:
-    return Environment({"device": _DEVICE}, {_DEVICE.name: _DEVICE}, binds=True)
+def device_selector_cel_environment() -> CelEnvironment:
+    return CelEnvironment({"device": _DEVICE}, {_DEVICE.name: _DEVICE}, binds=True)
 
 
 def validate_selector(selector: DeviceSelector, field: Field) -> None:

@@ -18,14 +18,14 @@ from kube.apimachinery.time import Time
 S = TypeVar("S", bound=Struct)
 
 
-class HasMetadata(Protocol):
+class StoredObject(Protocol):
     """Any API object that is stored."""
 
     @property
     def metadata(self) -> ObjectMeta: ...
 
 
-class ApiObject(HasMetadata, Protocol):
+class ApiObject(StoredObject, Protocol):
     """A stored API object that also has a kind and an apiVersion."""
 
     @property
@@ -35,7 +35,7 @@ class ApiObject(HasMetadata, Protocol):
     def api_version(self) -> str: ...
 
 
-ObjectT = TypeVar("ObjectT", bound=HasMetadata)
+ObjectT = TypeVar("ObjectT", bound=StoredObject)
 
 
 class _ReplaceMetadata(Protocol):
@@ -89,7 +89,7 @@ def controller_of(meta: ObjectMeta) -> OwnerReference | None:
     return None
 
 
-def is_controlled_by(obj: HasMetadata, owner: HasMetadata) -> bool:
+def is_controlled_by(obj: StoredObject, owner: StoredObject) -> bool:
     """Returns whether `owner` is the object's controller, comparing by UID."""
     controller = controller_of(obj.metadata)
     return controller is not None and controller.uid == owner.metadata.uid

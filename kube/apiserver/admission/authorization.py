@@ -6,7 +6,12 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.admission.attributes import AdmissionAttributes
 from kube.apiserver.authentication.interface import service_account_user
 from kube.apiserver.authorization import interface
-from kube.cel.library.authorizer import AuthorizationDecision, AuthorizationQuery, Authorizer, ResourceCheck
+from kube.cel.library.authorizer import (
+    AuthorizationDecision,
+    AuthorizationQuery,
+    AuthorizerValue,
+    ResourceCheck,
+)
 
 
 def build_authorizer_cel_variables(
@@ -30,7 +35,7 @@ def build_authorizer_cel_variables(
         name=attributes.name,
     )
     return {
-        "authorizer": Authorizer(decide_authorization),
+        "authorizer": AuthorizerValue(decide_authorization),
         "authorizer.requestResource": ResourceCheck(decide_authorization, requested),
     }
 

@@ -5,7 +5,7 @@ from typing import Any, Literal
 from msgspec import Struct, field
 from msgspec.structs import astuple
 
-from kube.apiserver.registry.context import Context, Undo
+from kube.apiserver.registry.context import RequestContext, Undo
 
 Operation = Literal["CREATE", "UPDATE", "DELETE", "CONNECT"]
 
@@ -20,7 +20,7 @@ class ReinvocationState(Struct):
     """Per-plugin state, keyed by plugin name."""
 
 
-class AdmissionContext(Context, frozen=True):
+class AdmissionContext(RequestContext, frozen=True):
     """A request and its objects, for one pass through the admission plugins. A mutating plugin returns the
     changed object instead of modifying the context.
     """
@@ -36,7 +36,7 @@ class AdmissionContext(Context, frozen=True):
 
 
 def new_admission_context(
-    ctx: Context, operation: Operation, new: Any, old: Any, undo: Undo
+    ctx: RequestContext, operation: Operation, new: Any, old: Any, undo: Undo
 ) -> AdmissionContext:
     fields = (*astuple(ctx), operation, new, old, undo)
     return AdmissionContext(*fields)

@@ -6,7 +6,7 @@ from typing import Any, Protocol
 from kube.apiserver.admission.context import AdmissionContext, Operation
 
 
-class Plugin(Protocol):
+class AdmissionPlugin(Protocol):
     """An admission plugin. Its methods may be sync or async.
 
     - ``operations``: the operations that it handles.
@@ -21,13 +21,13 @@ class Plugin(Protocol):
     resources: frozenset[tuple[str, str]] | None
 
 
-class Mutator(Plugin, Protocol):
+class Mutator(AdmissionPlugin, Protocol):
     def admit(self, ctx: AdmissionContext) -> Any:
         """Returns the mutated object, or ``ctx.object`` if unchanged. Raises ApiError to reject the request."""
         ...
 
 
-class ValidatingPlugin(Plugin, Protocol):
+class ValidatingPlugin(AdmissionPlugin, Protocol):
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
         """Raises ApiError to reject the request."""
         ...

@@ -18,7 +18,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apiserver.admission.attributes import AdmissionAttributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.versions import VersionConverter
+from kube.apiserver.admission.versions import EquivalentConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
 
@@ -122,7 +122,7 @@ def _matches_resource_pattern(text: str, plural: str, subresource: str) -> bool:
 class AdmissionRequestMatcher:
     """Matches requests against ``MatchCriteria``, looking up namespaces in the server's watch cache."""
 
-    def __init__(self, namespaces: CachedObjectReader, versions: VersionConverter) -> None:
+    def __init__(self, namespaces: CachedObjectReader, versions: EquivalentConverter) -> None:
         self._namespaces = namespaces
         self._versions = versions
 

@@ -28,7 +28,7 @@ from kube.base.concurrency.offload import offload
 from kube.base.on_demand import cached_property
 
 
-class VersionConverter:
+class EquivalentConverter:
     """Converts objects between equivalent resources, which are API versions that serve the same stored objects."""
 
     def __init__(self, registry: Registry, authorizer: Authorizer) -> None:

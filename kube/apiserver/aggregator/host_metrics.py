@@ -17,7 +17,7 @@ from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.aggregator.rest import ExtensionServerRestHandler, Find
 from kube.apiserver.external_metrics import MetricFunction
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import ResourceHandlers
 from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
 
@@ -39,7 +39,7 @@ class ExternalMetricsRest:
             resource = replace(EXTERNAL_METRICS, plural=name, place=name, has_own_kind=number > 0)
             yield ResourceHandlers(resource=resource, rest=self)
 
-    async def list(self, ctx: Context, options: ListOptions) -> ListResult:
+    async def list(self, ctx: RequestContext, options: ListOptions) -> ListResult:
         resource = ctx.resource
         if self._find_server(*resource.group_version) is not None:
             return await ExtensionServerRestHandler(self._find_server).list(ctx, options)

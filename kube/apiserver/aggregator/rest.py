@@ -10,12 +10,12 @@ from kube.api.discovery import DiscoveryDocuments
 from kube.api.helpers.api_services import is_api_service_available
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import CAUSE_UNEXPECTED_RESPONSE, generic_server_response
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
 from kube.apiserver.webhook.errors import OutgoingRequestError, error_from_response
 from kube.client.http import codec as http_codec
-from kube.client.interface import Request, Verb
+from kube.client.interface import ApiRequest, Verb
 
 if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer
@@ -31,23 +31,23 @@ class ExtensionServerRestHandler:
     def __init__(self, find: Find) -> None:
         self._find = find
 
-    async def list(self, ctx: Context, _: ListOptions) -> ListResult:
+    async def list(self, ctx: RequestContext, _: ListOptions) -> ListResult:
         return _to_list_result(await self._send_request(ctx, "list"))
 
-    async def delete(self, ctx: Context) -> ObjectResult:
+    async def delete(self, ctx: RequestContext) -> ObjectResult:
         return ObjectResult(await self._send_request(ctx, "delete"))
 
-    async def delete_collection(self, ctx: Context) -> ListResult:
+    async def delete_collection(self, ctx: RequestContext) -> ListResult:
         return _to_list_result(await self._send_request(ctx, "deletecollection"))
 
-    async def _send_request(self, ctx: Context, verb: Verb) -> Any:
+    async def _send_request(self, ctx: RequestContext, verb: Verb) -> Any:
         """Sends the request to the extension server and returns the decoded response. Raises ApiError."""
         server = self._find(*ctx.resource.group_version)
         if server is None:
             raise generic_server_response(404, "")
         if not is_api_service_available(server.service):
             raise generic_server_response(503, "", server_message="service unavailable")
-        request = Request(
+        request = ApiRequest(
             verb=verb, resource=ctx.resource, namespace=ctx.namespace, name=ctx.name, options=ctx.options
         )
         sent = http_codec.encode_request(request)
@@ -75,7 +75,7 @@ class DiscoveryRestHandler:
     def __init__(self, table: ResourceTable) -> None:
         self._discovery = DiscoveryDocuments(table)
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         found = self._discovery.resource_list(ctx.namespace, ctx.name)
         if found is None:
             raise generic_server_response(404, "")

@@ -20,7 +20,7 @@ from kube.apimachinery.errors import ApiError, is_conflict, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.authentication.interface import loopback_user
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.storage.interface import ListOptions, Storage, StoredEvent, WatchOptions
 from kube.apiserver.storage.resume import restart_watch
 from kube.base.backoff import Backoff
@@ -251,7 +251,7 @@ class CrdController:
                 if conditions.collides_with_builtin_resource(crd)
                 else conditions.NEVER_ESTABLISHED
             )
-        context = Context(
+        context = RequestContext(
             user=loopback_user(), resource=store.resource, now=self._clock.now(), chance=self._rng
         )
         await store.delete_collection(context, DeleteOptions(), ListOptions())

@@ -8,15 +8,15 @@ from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import non_metadata_fields, with_body
 from kube.api.apiextensions.scale_fields import read_scale_field
-from kube.api.apiextensions.served_resources import CustomResource
+from kube.api.apiextensions.served_resources import ServedCustomResource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition, CustomResourceSubresourceScale
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.apimachinery.errors import bad_request, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import Path
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
 _UNSET_REPLICAS: Final = -(2**31)
@@ -25,16 +25,16 @@ admission see this value, as they do upstream.
 """
 
 
-def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
+def _get_scale_paths(ctx: RequestContext) -> CustomResourceSubresourceScale:
     """Returns the scale field paths of the requested CRD version."""
     resource = ctx.resource
-    assert isinstance(resource, CustomResource)
+    assert isinstance(resource, ServedCustomResource)
     assert resource.scale_subresource is not None
     return resource.scale_subresource
 
 
 class CustomScaleRest(ScaleRest):
-    def __init__(self, store: Store, crd: CustomResourceDefinition) -> None:
+    def __init__(self, store: RegistryStore, crd: CustomResourceDefinition) -> None:
         super().__init__(store)
         # A manager may own the replica count in any version, even one that is no longer served.
         self._replicas_paths: dict[str, Path] = {}
@@ -43,14 +43,14 @@ class CustomScaleRest(ScaleRest):
                 path = tuple(f"f:{step}" for step in _split_replicas_path(version.subresources.scale))
                 self._replicas_paths[f"{crd.spec.group}/{version.name}"] = path
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await super().get(ctx)
         if found.object.spec.replicas == _UNSET_REPLICAS:
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise internal_error(f"the spec replicas field {path} does not exist")
         return found
 
-    def get_scale(self, ctx: Context, obj: Any) -> Scale:
+    def get_scale(self, ctx: RequestContext, obj: Any) -> Scale:
         paths, body = _get_scale_paths(ctx), non_metadata_fields(obj)
         return Scale(
             metadata=build_scale_metadata(obj.metadata),
@@ -61,7 +61,7 @@ class CustomScaleRest(ScaleRest):
             ),
         )
 
-    def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:
+    def with_replicas(self, ctx: RequestContext, obj: Any, replicas: int) -> Any:
         return with_body(
             obj,
             _set_nested_value(
@@ -69,7 +69,7 @@ class CustomScaleRest(ScaleRest):
             ),
         )
 
-    def validate(self, ctx: Context, scale: Scale) -> None:
+    def validate(self, ctx: RequestContext, scale: Scale) -> None:
         """Checks only that the Scale has a replica count. The custom resource that it updates is validated
         separately, against the CRD's schema.
         """
@@ -77,7 +77,7 @@ class CustomScaleRest(ScaleRest):
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")
 
-    def replicas_paths(self, _: Context) -> Mapping[str, Path]:
+    def replicas_paths(self, _: RequestContext) -> Mapping[str, Path]:
         return self._replicas_paths
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.apiextensions.conditions import ESTABLISHED, get_conversion_webhook_ca_bundle, is_condition_true
 from kube.api.apiextensions.served_resources import (
-    CustomResource,
+    ServedCustomResource,
     is_crd_served,
     iter_served_custom_resources,
     storage_resource,
@@ -29,12 +29,12 @@ from kube.apiserver.apiextensions.scale import CustomScaleRest
 from kube.apiserver.apiextensions.strategy import CustomResourceStrategy, CustomStatusStrategy
 from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.storage.interface import Storage
 from kube.base.concurrency.tasks import TaskOwner
 
 
-class StorageFactory(Protocol):
+class CustomStorageFactory(Protocol):
     """Creates and removes the storage for a resource."""
 
     def storage(self, resource: Resource, fields: Mapping[str, FieldGetter]) -> Storage: ...
@@ -44,10 +44,10 @@ class StorageFactory(Protocol):
 
 class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
-    rows: tuple[CustomResource, ...]
+    rows: tuple[ServedCustomResource, ...]
     strategies: tuple[CustomResourceStrategy, ...]
     """One strategy per served version."""
-    store: Store
+    store: RegistryStore
     """The store of all objects, in the storage version."""
 
     def is_current(self, crd: CustomResourceDefinition) -> bool:
@@ -68,7 +68,7 @@ class CrdInstaller:
     def __init__(
         self,
         registry: Registry,
-        storages: StorageFactory,
+        storages: CustomStorageFactory,
         converters: Callable[[CustomResourceDefinition], CustomObjectConverter],
         tasks: TaskOwner,
     ) -> None:
@@ -78,7 +78,7 @@ class CrdInstaller:
         self._tasks = tasks
         self._served: dict[str, _ServedCrd] = {}
 
-    def get_store(self, name: str) -> Store | None:
+    def get_store(self, name: str) -> RegistryStore | None:
         """Returns the registry store of a CRD's objects, or None if they are not served."""
         served = self._served.get(name)
         return None if served is None else served.store
@@ -129,7 +129,7 @@ class CrdInstaller:
             for resource in resources:
                 self._registry.install(ResourceHandlers(resource=resource, rest=None))
                 table.add(resource)
-            return _ServedCrd(crd, resources, (), Store(CustomResourceStrategy(stored), inner))
+            return _ServedCrd(crd, resources, (), RegistryStore(CustomResourceStrategy(stored), inner))
         for resource in resources:
             storage = VersionConvertingStorage(
                 inner, resource.own_objects, stored.own_objects, convert, self._tasks
@@ -138,17 +138,19 @@ class CrdInstaller:
             strategies.append(strategy)
             self._registry.install(_build_rest_handlers(crd, strategy, storage))
             table.add(resource)
-        return _ServedCrd(crd, resources, tuple(strategies), Store(CustomResourceStrategy(stored), inner))
+        return _ServedCrd(
+            crd, resources, tuple(strategies), RegistryStore(CustomResourceStrategy(stored), inner)
+        )
 
 
 def _build_rest_handlers(
     crd: CustomResourceDefinition, strategy: CustomResourceStrategy, storage: Storage
 ) -> ResourceHandlers:
     """Builds the REST handlers for one CRD version."""
-    store = Store(strategy, storage)
+    store = RegistryStore(strategy, storage)
     subresources: dict[str, Any] = {}
     if strategy.resource.subresource("status") is not None:
-        subresources["status"] = Store(CustomStatusStrategy(strategy), storage)
+        subresources["status"] = RegistryStore(CustomStatusStrategy(strategy), storage)
     if strategy.resource.subresource("scale") is not None:
         subresources["scale"] = CustomScaleRest(store, crd)
     return ResourceHandlers(resource=strategy.resource, rest=store, subresources=subresources)

@@ -21,7 +21,7 @@ from kube.api.apiextensions.list_types import validate_list_uniqueness
 from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.apiextensions.scale_fields import find_scale_field_errors
 from kube.api.apiextensions.schema import StructuralSchema
-from kube.api.apiextensions.served_resources import CustomResource
+from kube.api.apiextensions.served_resources import ServedCustomResource
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -31,8 +31,8 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.names import check_label_key, name_is_dns_subdomain
 from kube.apimachinery.serializer import is_json_equal
-from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
+from kube.apiserver.registry.context import RequestContext, Undo
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, with_generation
 from kube.base.on_demand import cached_property
 
 if TYPE_CHECKING:
@@ -78,20 +78,20 @@ def _validate_uniqueness_ratcheting(
     return [] if found and any(validate_list_uniqueness(old, schema)) else found
 
 
-class CustomResourceStrategy(Strategy):
+class CustomResourceStrategy(RegistryStrategy):
     is_terminating = False
     """Whether the CRD is being deleted, in which case new objects are rejected."""
 
-    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+    async def begin_create_or_update(self, ctx: RequestContext, new: Any, old: Any, undo: Undo) -> Any:
         if old is None and self.is_terminating:
             why = "create not allowed while custom resource definition is terminating"
             raise forbidden(self.resource.group_resource, new.metadata.name, why)
         return new
 
-    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+    def prepare_for_create(self, ctx: RequestContext, obj: Any) -> Any:
         return with_generation(_with_status_from(obj, None) if self._status_is_reset else obj, 1)
 
-    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_for_update(self, ctx: RequestContext, new: Any, old: Any) -> Any:
         if self._status_is_reset:
             new = _with_status_from(new, old)
         if not is_json_equal(non_metadata_fields(new), non_metadata_fields(old)):
@@ -113,7 +113,7 @@ class CustomResourceStrategy(Strategy):
         source = self.objects.source
         return None if source is None else RuleValidator.from_schema(source)
 
-    def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
+    def validate(self, ctx: RequestContext, obj: Any) -> list[FieldError]:
         schema, tree = self.objects.schema, to_json_without_managed_fields(obj)
         field, errors = Field(), SchemaErrors()
         validate_object_meta(
@@ -129,7 +129,7 @@ class CustomResourceStrategy(Strategy):
         ]
         return found + self.evaluate_cel_rules(ctx, tree, None, found)
 
-    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+    def validate_update(self, ctx: RequestContext, new: Any, old: Any) -> list[FieldError]:
         schema, tree, before = (
             self.objects.schema,
             to_json_without_managed_fields(new),
@@ -152,7 +152,7 @@ class CustomResourceStrategy(Strategy):
         self, tree: Mapping[str, JsonTree], *, with_spec: bool = True
     ) -> Iterable[FieldError]:
         resource = self.resource
-        assert isinstance(resource, CustomResource)
+        assert isinstance(resource, ServedCustomResource)
         return (
             ()
             if resource.scale_subresource is None
@@ -167,7 +167,7 @@ class CustomResourceStrategy(Strategy):
         )
 
     def evaluate_cel_rules(
-        self, ctx: Context, new: JsonTree, old: JsonTree | None, errors: Iterable[FieldError]
+        self, ctx: RequestContext, new: JsonTree, old: JsonTree | None, errors: Iterable[FieldError]
     ) -> list[FieldError]:
         """Evaluates the CEL rules. They are skipped if ``errors`` already contains a blocking error."""
         if self.rule_validator is None:
@@ -179,20 +179,20 @@ class CustomResourceStrategy(Strategy):
         ctx.warn(*field.warnings)  # a CEL rule violated by an unchanged field gives only a warning
         return field.errors
 
-    def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:
+    def warnings_on_create(self, ctx: RequestContext, obj: Any) -> Sequence[str]:
         return list(_finalizer_warnings(obj.metadata.finalizers))
 
-    def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
+    def warnings_on_update(self, ctx: RequestContext, new: Any, old: Any) -> Sequence[str]:
         return list(_finalizer_warnings(set(new.metadata.finalizers) - set(old.metadata.finalizers)))
 
 
 class CustomStatusStrategy(StatusStrategy):
-    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_for_update(self, ctx: RequestContext, new: Any, old: Any) -> Any:
         """Keeps everything from the old object except status and managedFields."""
         metadata = replace(old.metadata, managed_fields=new.metadata.managed_fields)
         return replace(_with_status_from(old, new), metadata=metadata)
 
-    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+    def validate_update(self, ctx: RequestContext, new: Any, old: Any) -> list[FieldError]:
         parent = self.parent
         assert isinstance(parent, CustomResourceStrategy)
         schema, tree, before = (

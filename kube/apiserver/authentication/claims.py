@@ -15,7 +15,7 @@ from kube.apiserver.authentication.configuration import (
 )
 from kube.apiserver.authentication.interface import CREDENTIAL_ID, InvalidCredentialsError
 from kube.base.cache import memoize
-from kube.cel.environment import Environment, Program
+from kube.cel.environment import CelEnvironment, Program
 from kube.cel.errors import EvaluationError
 from kube.cel.types import DYN, STRING, map_of
 
@@ -31,7 +31,7 @@ _CEL_VARIABLE_TYPES: Final = {CLAIMS: map_of(STRING, DYN), USER: USER_INFO}
 @memoize(256)
 def compile_expression(source: str, variable: str) -> Program:
     """Raises CompileError."""
-    return Environment({variable: _CEL_VARIABLE_TYPES[variable]}).compile(source)
+    return CelEnvironment({variable: _CEL_VARIABLE_TYPES[variable]}).compile(source)
 
 
 class ClaimMapper:

@@ -202,7 +202,11 @@ def _uses_claim(program: Program | None, claim: str) -> bool:
 def _ast_node_reads_claim(part: Any, claim: str) -> bool:
     if isinstance(part, tree.Select) and part.field == claim and _is_claims_variable(part.operand):
         return True
-    if isinstance(part, tree.Call) and part.function == "_?._" and _is_claims_variable(part.arguments[0]):
+    if (
+        isinstance(part, tree.FunctionCall)
+        and part.function == "_?._"
+        and _is_claims_variable(part.arguments[0])
+    ):
         return isinstance(part.arguments[1], tree.Literal) and part.arguments[1].value == claim
     if isinstance(part, list | tuple):
         return any(_ast_node_reads_claim(each, claim) for each in part)

@@ -21,12 +21,12 @@ ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
 """A key in an admission webhook token's ``attestations``. It limits the token to reviews of one API group."""
 
 
-class Reference(Struct, frozen=True, omit_defaults=True):
+class ClaimReference(Struct, frozen=True, omit_defaults=True):
     name: str = ""
     uid: str = ""
 
     @classmethod
-    def from_metadata(cls, meta: ObjectMeta) -> "Reference":
+    def from_metadata(cls, meta: ObjectMeta) -> "ClaimReference":
         return cls(meta.name, meta.uid)
 
 
@@ -34,15 +34,15 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     """The private ``kubernetes.io`` claims: the service account and the objects that the token is bound to."""
 
     namespace: str = ""
-    serviceaccount: Reference = Reference()
-    pod: Reference | None = None
-    secret: Reference | None = None
-    node: Reference | None = None
+    serviceaccount: ClaimReference = ClaimReference()
+    pod: ClaimReference | None = None
+    secret: ClaimReference | None = None
+    node: ClaimReference | None = None
     """The node that the token is bound to. In a pod's token, this is the pod's node, and deleting that node
     leaves the token valid.
     """
-    validatingwebhookconfiguration: Reference | None = None
-    mutatingwebhookconfiguration: Reference | None = None
+    validatingwebhookconfiguration: ClaimReference | None = None
+    mutatingwebhookconfiguration: ClaimReference | None = None
     attestations: dict[str, tuple[str, ...]] | None = None
     warnafter: float | None = None
 

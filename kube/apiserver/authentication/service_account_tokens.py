@@ -23,8 +23,8 @@ from kube.apiserver.authentication.interface import (
 )
 from kube.apiserver.authentication.service_account_claims import (
     ATTESTED_GROUPS,
+    ClaimReference,
     Claims,
-    Reference,
     TokenBinding,
     TokenIssuer,
 )
@@ -151,7 +151,7 @@ class ServiceAccountAuthenticator:
                 raise InvalidCredentialsError("service account token has been invalidated")
 
 
-def _bound_objects(binding: TokenBinding) -> Mapping[str, Reference]:
+def _bound_objects(binding: TokenBinding) -> Mapping[str, ClaimReference]:
     """Returns the objects that must exist for the token to be valid, keyed by kind."""
     node = binding.node if binding.pod is None else None
     bound = {"secret": binding.secret, "pod": binding.pod, "node": node}

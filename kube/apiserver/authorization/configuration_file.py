@@ -41,7 +41,7 @@ class MatchCondition(_ConfigSection, frozen=True):
     expression: str = ""
 
 
-class Webhook(_ConfigSection, frozen=True):
+class AuthorizationWebhook(_ConfigSection, frozen=True):
     timeout: Duration = Duration("0s")
     authorized_ttl: ZeroIsUnset[Duration] = field(default=Duration("5m0s"), name="authorizedTTL")
     unauthorized_ttl: ZeroIsUnset[Duration] = field(default=Duration("30s"), name="unauthorizedTTL")
@@ -57,7 +57,7 @@ class Webhook(_ConfigSection, frozen=True):
 class AuthorizerConfiguration(_ConfigSection, frozen=True):
     type: str = ""
     name: str = ""
-    webhook: Webhook | None = None
+    webhook: AuthorizationWebhook | None = None
 
 
 class AuthorizationConfiguration(_ConfigSection, frozen=True):
@@ -110,7 +110,7 @@ def _validate_configuration(configuration: AuthorizationConfiguration, field: Fi
             _validate_webhook(each.webhook, where)
 
 
-def _validate_webhook(webhook: Webhook, field: Field) -> None:
+def _validate_webhook(webhook: AuthorizationWebhook, field: Field) -> None:
     """Validates an authorizer's webhook settings. To match upstream's messages, ``field`` is the path of the
     authorizer, not of its webhook.
     """

@@ -11,7 +11,7 @@ from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole, RbacPo
 from kube.apiserver.storage.resume import restart_watch
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.client.interface import Request, Transport, WatchHandle
+from kube.client.interface import ApiRequest, Transport, WatchHandle
 
 RESOURCES: Final = ("clusterroles", "clusterrolebindings", "roles", "rolebindings")
 
@@ -52,7 +52,9 @@ class PolicyWatcher:
             self._clock,
         )
         sink = _RbacPolicyWatchSink(self._policy, again)
-        self._watches[resource.plural] = await self._api.watch(Request(verb="watch", resource=resource), sink)
+        self._watches[resource.plural] = await self._api.watch(
+            ApiRequest(verb="watch", resource=resource), sink
+        )
         sink.finish_initial_sync(resource.kind)
 
 

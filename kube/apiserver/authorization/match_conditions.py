@@ -9,7 +9,7 @@ from typing import Any, Final
 from kube.api.admission.types import build_cel_object_type
 from kube.apimachinery.field import aggregate_error_messages
 from kube.base.cache import memoize
-from kube.cel.environment import Environment, Program
+from kube.cel.environment import CelEnvironment, Program
 from kube.cel.errors import EvaluationError
 from kube.cel.types import STRING, list_of, map_of
 
@@ -42,7 +42,7 @@ _REQUEST_CEL_TYPE: Final = build_cel_object_type(
 @memoize(256)
 def compile_condition(source: str) -> Program:
     """Raises CompileError."""
-    return Environment({"request": _REQUEST_CEL_TYPE}).compile(source)
+    return CelEnvironment({"request": _REQUEST_CEL_TYPE}).compile(source)
 
 
 class ConditionMatcher:

@@ -12,7 +12,7 @@ from kube.apimachinery.json.body_limits import MAX_VALUES, enforce_body_limits
 from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_duplicate_keys, parse_json
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.client.interface import Patch, RequestOptions
 
@@ -75,7 +75,7 @@ class ParsedApplyRequest:
             )
         self.tree: JsonTree = tree or {}
 
-    def report_duplicate_keys(self, ctx: Context) -> None:
+    def report_duplicate_keys(self, ctx: RequestContext) -> None:
         """Warns about duplicate keys in the body, or raises ApiError (400) in strict mode."""
         for text in self._repeated:
             if self._mode == STRICT:
@@ -91,7 +91,7 @@ def patch_decode_error(error: YamlError) -> ApiError:
     return bad_request(f"error decoding patch: error converting YAML to JSON: {error.answer}")
 
 
-def uid_mismatch_error(ctx: Context, uid: str) -> ApiError:
+def uid_mismatch_error(ctx: RequestContext, uid: str) -> ApiError:
     """Returns the 409 error for applying a configuration with a UID when the object does not exist."""
     why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
     return conflict(ctx.resource.group_resource, ctx.name, why)

@@ -17,7 +17,7 @@ from kube.apiserver.backend.apply import (
     validate_patch_options,
 )
 from kube.apiserver.backend.target import ServedResourceContext
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace
 from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.base.concurrency.offload import offload
@@ -33,14 +33,18 @@ class ObjectUpdatePlan(Struct, frozen=True, kw_only=True):
     """Whether this write creates a missing object, even for a resource that does not allow create-on-update."""
 
     @abstractmethod
-    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[ApiObject]:
+    def compute_new_object(
+        self, stored: StoredObjectVersion | None, ctx: RequestContext
+    ) -> Awaitable[ApiObject]:
         """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
 class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
     body: ApiObject
 
-    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[ApiObject]:
+    def compute_new_object(
+        self, stored: StoredObjectVersion | None, ctx: RequestContext
+    ) -> Awaitable[ApiObject]:
         old = None if stored is None else stored.object
         return self.target.set_defaults_and_managed_fields(
             ctx, old, self.body, has_managers=self.has_managers
@@ -50,7 +54,7 @@ class _PutUpdatePlan(ObjectUpdatePlan, frozen=True):
 class _PatchUpdatePlan(ObjectUpdatePlan, frozen=True):
     patcher: "patch.Patcher"
 
-    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> ApiObject:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: RequestContext) -> ApiObject:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
         new = await offload(self.patcher.apply, self.target.object_in_served_version(stored), ctx)
@@ -64,7 +68,7 @@ class _ServerSideApplyPlan(ObjectUpdatePlan, frozen=True):
     config: ParsedApplyRequest
     may_create: ClassVar[bool] = True
 
-    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> ApiObject:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: RequestContext) -> ApiObject:
         old = None if stored is None else stored.object
         new = await self.target.merge_apply_configuration(
             ctx, old, self.config.tree, has_managers=self.has_managers
@@ -75,7 +79,9 @@ class _ServerSideApplyPlan(ObjectUpdatePlan, frozen=True):
         return _apply_url_namespace_and_check_name(new, ctx)
 
 
-def build_put_update_plan(target: ServedResourceContext, ctx: Context, body: ApiObject) -> ObjectUpdatePlan:
+def build_put_update_plan(
+    target: ServedResourceContext, ctx: RequestContext, body: ApiObject
+) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PUT request. Raises ApiError (400)."""
     check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
@@ -83,7 +89,7 @@ def build_put_update_plan(target: ServedResourceContext, ctx: Context, body: Api
 
 
 async def build_patch_update_plan(
-    target: ServedResourceContext, ctx: Context, body: object
+    target: ServedResourceContext, ctx: RequestContext, body: object
 ) -> ObjectUpdatePlan:
     """Builds the ObjectUpdatePlan for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
@@ -99,7 +105,7 @@ async def build_patch_update_plan(
     )
 
 
-def _apply_url_namespace_and_check_name(obj: ApiObject, ctx: Context) -> ApiObject:
+def _apply_url_namespace_and_check_name(obj: ApiObject, ctx: RequestContext) -> ApiObject:
     """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
     the URL.
     """

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kube.api.resources import Resource, Subresource
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import Registry
 from kube.base.concurrency.offload import offload
 
@@ -59,7 +59,7 @@ class WebhookConversions:
             raise _ConversionNeededError(key)
         return found
 
-    async def run_retrying_after_conversions(self, ctx: Context, work: Callable[[], T]) -> T:
+    async def run_retrying_after_conversions(self, ctx: RequestContext, work: Callable[[], T]) -> T:
         """Calls `work`. Whenever `work` needs a conversion that is not cached, calls the conversion webhook
         and runs `work` again. Raises ApiError if the webhook fails.
         """
@@ -75,7 +75,9 @@ class WebhookConversions:
             for key in added:
                 self._known.pop(key, None)
 
-    async def _convert_via_webhook(self, ctx: Context, wanted: str, given: str, data: bytes) -> JsonTree:
+    async def _convert_via_webhook(
+        self, ctx: RequestContext, wanted: str, given: str, data: bytes
+    ) -> JsonTree:
         if not {given, wanted} <= self._versions.keys():
             self._remember_served_versions()
         source, _ = self._versions[given]

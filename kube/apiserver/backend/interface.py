@@ -6,7 +6,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
-from kube.client.interface import Request, WatchHandle
+from kube.client.interface import ApiRequest, WatchHandle
 
 
 class Backend(Protocol):
@@ -16,18 +16,20 @@ class Backend(Protocol):
     body is a Patch or an object in the request's API version. Results use that version too.
     """
 
-    async def call(self, request: Request, user: UserInfo, warnings: list[str], manager: str = "") -> Result:
+    async def call(
+        self, request: ApiRequest, user: UserInfo, warnings: list[str], manager: str = ""
+    ) -> Result:
         """Executes any verb except watch, appending client warnings to ``warnings``. Raises ApiError.
 
         ``manager`` is the default field manager, used if the request's options do not set one.
         """
         ...
 
-    async def watch(self, request: Request, user: UserInfo, sink: EventSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, user: UserInfo, sink: EventSink) -> WatchHandle:
         """Start a watch. The initial events are delivered before this returns. Raises ApiError."""
         ...
 
-    async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
+    async def connect(self, request: ApiRequest, user: UserInfo, path: str = "") -> Any:
         """Open a stream (exec, attach, port-forward, proxy, log) for the caller to run. Raises ApiError.
 
         - ``request.verb`` is the verb to authorize, always ``create`` for exec, attach and port-forward.
@@ -44,7 +46,7 @@ class DirectBackend(Backend, Protocol):
 
     async def call(
         self,
-        request: Request,
+        request: ApiRequest,
         user: UserInfo,
         warnings: list[str],
         manager: str = "",
@@ -59,7 +61,7 @@ class DirectBackend(Backend, Protocol):
 
     async def watch(
         self,
-        request: Request,
+        request: ApiRequest,
         user: UserInfo,
         sink: EventSink,
         *,
@@ -68,5 +70,10 @@ class DirectBackend(Backend, Protocol):
     ) -> WatchHandle: ...
 
     async def connect(
-        self, request: Request, user: UserInfo, path: str = "", *, observation: RequestTelemetry | None = None
+        self,
+        request: ApiRequest,
+        user: UserInfo,
+        path: str = "",
+        *,
+        observation: RequestTelemetry | None = None,
     ) -> Any: ...

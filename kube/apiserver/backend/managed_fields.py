@@ -37,7 +37,7 @@ from kube.apimachinery.serializer import DecodeError, encode
 from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.apiserver.backend import patch
 from kube.apiserver.backend.conversions import WebhookConversions
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.errors import split_api_version
 from kube.apiserver.registry.given_lists import (
     ALWAYS_SERIALIZED_LISTS,
@@ -341,7 +341,7 @@ def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
     tree[name] = tree[name] or None
 
 
-def revert_invalid_managed_fields(admitted: ApiObject, before: ApiObject, ctx: Context) -> ApiObject:
+def revert_invalid_managed_fields(admitted: ApiObject, before: ApiObject, ctx: RequestContext) -> ApiObject:
     """Returns the object after admission. If a mutating webhook corrupted its managedFields, they are
     restored from ``before``.
     """

@@ -25,7 +25,7 @@ from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
 from kube.apiserver.backend.typed_patch import TypedPatcher
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.errors import (
     format_wrong_kind_message,
     kind_mismatch_error,
@@ -80,7 +80,7 @@ class Patcher:
         is_typed = patch.type != JSON_PATCH and not problems
         self._typed = TypedPatcher(patch.data, objects, self._mode, _merge) if is_typed else None
 
-    def apply(self, current: StoredObjectVersion, ctx: Context) -> ApiObject:
+    def apply(self, current: StoredObjectVersion, ctx: RequestContext) -> ApiObject:
         """Returns the patched object, without applying defaults. Raises ApiError (400, 413, 422)."""
         size = self._size + (current.size or len(current.encoded))
         if self._typed is not None and size <= COUNT_THRESHOLD_BYTES:
@@ -89,7 +89,7 @@ class Patcher:
                 return new
         return self._apply_to_json(current.encoded, ctx)
 
-    def _apply_to_json(self, current: bytes, ctx: Context) -> ApiObject:
+    def _apply_to_json(self, current: bytes, ctx: RequestContext) -> ApiObject:
         charge_loop_work_budget(2 * (self._size + len(current)))
         converts = self._type == STRATEGIC_MERGE_PATCH
         document = jsontext.parse_json(current, verbatim=True)
@@ -157,7 +157,7 @@ class Patcher:
         return errors.invalid("", "", [field.invalid(Path("patch"), shown, why)])
 
 
-def _has_fields_of_later_version(obj: ApiObject, ctx: Context) -> bool:
+def _has_fields_of_later_version(obj: ApiObject, ctx: RequestContext) -> bool:
     if ctx.features is LATEST or ctx.resource.is_custom:
         return False
     return gated_fields.unknown_field_matcher(obj.__class__, ctx.features.version).occur_in(obj)

@@ -16,10 +16,10 @@ from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.backend.store_errors import STORE_FAILURES, store_error_to_api_error
 from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.backend.verbs import VerbDispatcher
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.store import RegistryStore
 from kube.base.cache import memoize
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 
 _GROUPS_OF_CONSTANT_DEFAULTS: Final = ("rbac.authorization.k8s.io", "flowcontrol.apiserver.k8s.io")
 """The server's other objects, such as IPAddresses and APIServices, follow from what users create."""
@@ -31,10 +31,10 @@ async def store_bootstrap_object(
     """Raises ApiError (409) if the object exists."""
     resource = table.by_api_version(obj.api_version, obj.kind)
     assert resource is not None
-    request = Request(verb="create", resource=resource)
+    request = ApiRequest(verb="create", resource=resource)
     ctx = backend.build_context(request, user, [], field_manager, None)
     target = backend.get_served_resource_context(resource, "")
-    assert isinstance(target.rest, Store)
+    assert isinstance(target.rest, RegistryStore)
     try:
         prepared = await _set_defaults_and_managed_fields(target, ctx, obj)
         time = time_from_unix_seconds(ctx.now)
@@ -45,7 +45,7 @@ async def store_bootstrap_object(
 
 
 async def _set_defaults_and_managed_fields(
-    target: ServedResourceContext, ctx: Context, obj: ApiObject
+    target: ServedResourceContext, ctx: RequestContext, obj: ApiObject
 ) -> ApiObject:
     """Does the work once per process for the objects that are the same in every cluster."""
     if ctx.resource.group not in _GROUPS_OF_CONSTANT_DEFAULTS:

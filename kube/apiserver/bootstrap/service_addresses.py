@@ -17,7 +17,7 @@ from kube.apimachinery.errors import ApiError, is_service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions
 from kube.apimachinery.time import micro_time_from_unix_seconds, to_seconds
 from kube.apiserver.authentication.interface import loopback_user
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.services import ip_repair
 from kube.apiserver.registry.services.ip_addresses import (
     address_refers_to_service,
@@ -28,8 +28,8 @@ from kube.apiserver.registry.services.ip_addresses import (
     service_owns_address,
 )
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
-from kube.apiserver.registry.store import Store
-from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.storage.errors import PreconditionError, StorageError, StorageKeyNotFoundError
 from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -74,8 +74,8 @@ class IPAddressRepairController:
 
     def __init__(
         self,
-        services: Store,
-        addresses: Store,
+        services: RegistryStore,
+        addresses: RegistryStore,
         ips: IPAllocator,
         client: TypedClient,
         *,
@@ -328,13 +328,15 @@ class IPAddressRepairController:
 
     async def _delete_address(self, address: IPAddress) -> None:
         meta = address.metadata
-        with suppress(KeyNotFoundError, PreconditionError):  # already deleted or recreated by another request
+        with suppress(
+            StorageKeyNotFoundError, PreconditionError
+        ):  # already deleted or recreated by another request
             key = self._addresses.storage_key_without_validation("", meta.name)
             await self._addresses.storage.delete(key, preconditions=Preconditions(uid=meta.uid))
 
-    def _build_context(self) -> Context:
+    def _build_context(self) -> RequestContext:
         resource, now = self._addresses.resource, self._clock.now()
-        return Context(user=loopback_user(), resource=resource, now=now, chance=self._rng)
+        return RequestContext(user=loopback_user(), resource=resource, now=now, chance=self._rng)
 
     async def _record_event(self, fault: ip_repair.RepairAction, regarding: Service | IPAddress) -> None:
         if not fault.reason:

@@ -94,13 +94,13 @@ _NO_CREDENTIAL_HINT: Final = StatusCause(
 """A hint on how to get credentials."""
 
 
-class ExtensionServer(Protocol):
+class ExtensionProxy(Protocol):
     async def forward(self, request: HttpRequest, user: UserInfo) -> HandlerResponse:
         """Proxies a client's request to the extension server. Raises ApiError."""
         ...
 
 
-FindServer = Callable[[str, str], ExtensionServer | None]
+FindServer = Callable[[str, str], ExtensionProxy | None]
 """Returns the extension server for a group and version, or None if they are served locally."""
 
 _HTML_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})

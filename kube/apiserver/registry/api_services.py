@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from kube.api.types.apiregistration_v1 import APIService, APIServiceCondition, APIServiceStatus
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 Outcome = tuple[str, str, str]
 """The (status, reason, message) of the Available condition."""
@@ -34,8 +34,8 @@ def with_available_condition(service: APIService, outcome: Outcome, now: float) 
     return replace(service, status=APIServiceStatus(conditions=(*others, condition)))
 
 
-class APIServiceStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+class APIServiceStrategy(RegistryStrategy):
+    def prepare_for_create(self, ctx: RequestContext, obj: Any) -> Any:
         """Marks a local APIService as available immediately."""
         obj = super().prepare_for_create(ctx, obj)
         return (

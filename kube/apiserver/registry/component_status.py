@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from kube.api.types.core_v1 import ComponentCondition, ComponentStatus
 from kube.apimachinery.errors import not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
 
@@ -20,12 +20,12 @@ class ComponentStatusHandler:
     def __init__(self, checks: Checks) -> None:
         self._checks = checks
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         if ctx.name not in self._checks:
             raise not_found("componentstatus", ctx.name)
         return ObjectResult(object=await self._check_component(ctx.name))
 
-    async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # required by the REST interface
+    async def list(self, ctx: RequestContext, options: ListOptions) -> ListResult:  # noqa: ARG002  # required by the REST interface
         name, matches = options.selection.name, options.selection.matches
         found = [await self._check_component(each) for each in sorted(self._checks) if name in ("", each)]
         entries = [StoredObjectVersion(b"", 0, each) for each in found if matches is None or matches(each)]

@@ -47,7 +47,7 @@ def add_warnings(warnings: list[str], texts: Iterable[str]) -> None:
     warnings.extend([text for text in dict.fromkeys(texts) if text not in known])
 
 
-class Context(Struct, frozen=True):
+class RequestContext(Struct, frozen=True):
     """Describes who made a request, for which object, and when. The objects being written are passed
     separately.
 

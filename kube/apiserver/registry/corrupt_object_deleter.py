@@ -12,7 +12,7 @@ from kube.apimachinery.meta.v1 import Status, StatusDetails
 from kube.apiserver.registry.deleter import ObjectDeleter
 from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.rest import StatusResult
-from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, PreconditionError
+from kube.apiserver.storage.errors import CorruptObjectError, PreconditionError, StorageKeyNotFoundError
 
 UNSAFE_DELETE_OPTION_PATH: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
 UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
@@ -37,7 +37,7 @@ class CorruptObjectDeleter(ObjectDeleter):
         except CorruptObjectError as error:
             self._revision = error.revision
             return True
-        except KeyNotFoundError:
+        except StorageKeyNotFoundError:
             raise errors.not_found(resource, name) from None
         why = "unsafe deletion is not allowed because the object is decodable from storage"
         raise errors.conflict(resource, name, PreconditionError(self._key, why))

@@ -14,8 +14,8 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 _WHOLE_FLOAT: Final = re.compile(rb'":-?\d+\.0[,}]')
 
@@ -47,12 +47,14 @@ def with_stored_versions(crd: CustomResourceDefinition) -> CustomResourceDefinit
     return replace(crd, status=replace(crd.status, stored_versions=(*known, storage)))
 
 
-class CrdStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: CustomResourceDefinition) -> CustomResourceDefinition:
+class CrdStrategy(RegistryStrategy):
+    def prepare_for_create(
+        self, ctx: RequestContext, obj: CustomResourceDefinition
+    ) -> CustomResourceDefinition:
         return with_stored_versions(super().prepare_for_create(ctx, obj))
 
     def prepare_for_update(
-        self, ctx: Context, new: CustomResourceDefinition, old: CustomResourceDefinition
+        self, ctx: RequestContext, new: CustomResourceDefinition, old: CustomResourceDefinition
     ) -> CustomResourceDefinition:
         return with_stored_versions(super().prepare_for_update(ctx, new, old))
 

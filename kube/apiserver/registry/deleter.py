@@ -5,12 +5,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status, StatusDetails
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.deletion import NextDeletionAction, plan_deletion_step
 from kube.apiserver.registry.errors import storage_error_to_api_error
 from kube.apiserver.registry.rest import Deleted, ObjectResult, StatusResult
-from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
+from kube.apiserver.registry.strategy import RegistryStrategy
+from kube.apiserver.storage.errors import PreconditionError, StorageError, StorageKeyNotFoundError
 from kube.apiserver.storage.interface import Storage, update_with_retry
 
 
@@ -23,7 +23,12 @@ class ObjectDeleter:
     """
 
     def __init__(
-        self, strategy: Strategy, storage: Storage, key: bytes, ctx: Context, options: DeleteOptions
+        self,
+        strategy: RegistryStrategy,
+        storage: Storage,
+        key: bytes,
+        ctx: RequestContext,
+        options: DeleteOptions,
     ) -> None:
         self._strategy = strategy
         self._storage = storage
@@ -45,7 +50,7 @@ class ObjectDeleter:
         try:
             self.object = (await self._storage.get(self._key)).object
         except StorageError as error:
-            if self._marked is None or not isinstance(error, KeyNotFoundError):
+            if self._marked is None or not isinstance(error, StorageKeyNotFoundError):
                 raise storage_error_to_api_error(error, self._ctx.resource, self._ctx.name) from None
             # This request marked the object for deletion, and another request has since removed it.
             self.outcome = self._build_delete_response(self._marked)
@@ -69,7 +74,7 @@ class ObjectDeleter:
             ttl = self._strategy.resource.ttl
             update = self._storage.begin_update(self._key, preconditions=seen, ttl=ttl, dry_run=dry_run)
             marked = await update_with_retry(update, lambda _: step.object)
-        except (KeyNotFoundError, PreconditionError):
+        except (StorageKeyNotFoundError, PreconditionError):
             return
         self._marked = marked.object
         if step.keeps or dry_run:

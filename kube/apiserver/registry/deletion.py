@@ -16,8 +16,8 @@ from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.apimachinery.version import GroupResource
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 BACKGROUND: Final = "Background"
 FOREGROUND: Final = "Foreground"
@@ -67,7 +67,7 @@ def check_delete_options(options: DeleteOptions) -> None:
         raise invalid("DeleteOptions.meta.k8s.io", "", errors)
 
 
-def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> None:
+def _check_preconditions(strategy: RegistryStrategy, meta: ObjectMeta, options: DeleteOptions) -> None:
     """Raises ApiError (409) if a precondition fails. Storage checks them again, but with less helpful messages."""
     wanted = options.preconditions
     if wanted is None:
@@ -90,7 +90,7 @@ def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOp
 
 
 def plan_deletion_step(
-    strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions
+    strategy: RegistryStrategy, ctx: RequestContext, obj: Any, options: DeleteOptions
 ) -> NextDeletionAction:
     """Plans the next step in deleting an object. Raises ApiError (409, 422)."""
     meta: ObjectMeta = obj.metadata
@@ -138,7 +138,7 @@ def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
 
 
 def _finalizer_for_propagation_policy(
-    strategy: Strategy, meta: ObjectMeta, options: DeleteOptions
+    strategy: RegistryStrategy, meta: ObjectMeta, options: DeleteOptions
 ) -> str | None:
     """Returns the finalizer that implements the deletion's propagation policy. The policy comes from the
     delete options, or else from the object's finalizers, or else from the kind's default.
@@ -154,7 +154,7 @@ def _finalizer_for_propagation_policy(
 
 
 def compute_deletion_finalizers(
-    strategy: Strategy, meta: ObjectMeta, options: DeleteOptions
+    strategy: RegistryStrategy, meta: ObjectMeta, options: DeleteOptions
 ) -> tuple[str, ...]:
     """The object's finalizers after applying the propagation policy."""
     kept = [name for name in meta.finalizers if name not in (FINALIZER_ORPHAN, FINALIZER_FOREGROUND)]

@@ -9,7 +9,7 @@ from kube.apimachinery.field import FieldErrorType, Path, invalid
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
 from kube.apimachinery.version import GroupKind
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.storage import errors as storage_errors
 
 
@@ -49,7 +49,7 @@ def storage_error_to_api_error(
 ) -> ApiError:
     """Converts a storage error to an ApiError that names the requested resource."""
     resource = api_resource.group_resource
-    if isinstance(error, storage_errors.KeyNotFoundError):
+    if isinstance(error, storage_errors.StorageKeyNotFoundError):
         return errors.not_found(resource, name)
     if isinstance(error, storage_errors.KeyExistsError):
         return errors.already_exists(resource, name)
@@ -80,7 +80,7 @@ def store_read_error(error: storage_errors.CorruptListError, resource: Resource)
     )
 
 
-def version_required_error(ctx: Context) -> ApiError:
+def version_required_error(ctx: RequestContext) -> ApiError:
     """Returns the 422 error for an update that lacks a required resourceVersion."""
     path = Path("metadata").child("resourceVersion")
     return errors.invalid(

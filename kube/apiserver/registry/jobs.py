@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from kube.api.types.batch_v1 import Job
 from kube.apimachinery.meta.v1 import DeleteOptions, LabelSelector
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 PREFIX: Final = "batch.kubernetes.io/"
 CONTROLLER_UID: Final = f"{PREFIX}controller-uid"
@@ -48,8 +48,8 @@ def with_generated_selector(job: Job) -> Job:
     return replace(job, spec=replace(job.spec, selector=selector, template=template))
 
 
-class JobStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: Job) -> Job:
+class JobStrategy(RegistryStrategy):
+    def prepare_for_create(self, ctx: RequestContext, obj: Job) -> Job:
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.managedfields.manager import Entries
-from kube.apimachinery.meta.accessor import HasMetadata, ObjectT, replace_object, with_metadata
+from kube.apimachinery.meta.accessor import ObjectT, StoredObject, replace_object, with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 
 NAMESPACE_MISMATCH: Final = (
@@ -33,7 +33,7 @@ def with_namespace(obj: ObjectT, namespace: str) -> ObjectT:
     return replace_object(obj, metadata=replace(obj.metadata, namespace=namespace))
 
 
-def check_name_matches_url(obj: HasMetadata, name: str) -> None:
+def check_name_matches_url(obj: StoredObject, name: str) -> None:
     """Raises ApiError (400) if the object's name does not match the name in the URL."""
     held = obj.metadata.name
     if held == name:

@@ -15,24 +15,24 @@ from kube.api.types.core_v1 import Namespace, NamespaceStatus
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.deleter import ObjectDeleter
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 
 FINALIZER: Final = "kubernetes"
 ACTIVE: Final = NamespaceStatus(phase="Active")
 TERMINATING: Final = "Terminating"
 
 
-class NamespaceStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: Namespace) -> Namespace:
+class NamespaceStrategy(RegistryStrategy):
+    def prepare_for_create(self, ctx: RequestContext, obj: Namespace) -> Namespace:
         spec = obj.spec
         if FINALIZER not in spec.finalizers:
             spec = replace(spec, finalizers=(*spec.finalizers, FINALIZER))
         return replace(obj, spec=spec, status=ACTIVE)
 
-    def prepare_for_update(self, ctx: Context, new: Namespace, old: Namespace) -> Namespace:
+    def prepare_for_update(self, ctx: RequestContext, new: Namespace, old: Namespace) -> Namespace:
         finalizers = old.spec.finalizers
         return replace(new, spec=replace(new.spec, finalizers=finalizers), status=old.status)
 
@@ -57,16 +57,16 @@ class NamespaceFinalizeStrategy(StatusStrategy):
 
     subresource: ClassVar[str] = "finalize"
 
-    def prepare_for_update(self, ctx: Context, new: Namespace, old: Namespace) -> Namespace:
+    def prepare_for_update(self, ctx: RequestContext, new: Namespace, old: Namespace) -> Namespace:
         return replace(new, status=old.status)
 
 
-class TwoPhaseDeletionStore(Store):
+class TwoPhaseDeletionStore(RegistryStore):
     """The registry store for namespaces and CRDs. Deleting one always waits until a controller has removed
     its contents.
     """
 
-    async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
+    async def create_deleter(self, ctx: RequestContext, options: DeleteOptions) -> ObjectDeleter:
         """Checks the UID precondition itself, before the base class does, to match upstream's special error
         message for namespaces and CRDs.
         """

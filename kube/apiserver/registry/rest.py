@@ -18,7 +18,7 @@ import msgspec
 from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.storage.interface import (
     EventSink,
     ListOptions,
@@ -81,27 +81,27 @@ finalizers.
 
 
 class Getter(Protocol):
-    async def get(self, ctx: Context, /) -> ObjectResult: ...
+    async def get(self, ctx: RequestContext, /) -> ObjectResult: ...
 
 
-class Lister(Protocol):
-    async def list(self, ctx: Context, options: ListOptions, /) -> ListResult: ...
+class RestLister(Protocol):
+    async def list(self, ctx: RequestContext, options: ListOptions, /) -> ListResult: ...
 
 
-class Watcher(Protocol):
-    async def watch(self, ctx: Context, options: WatchOptions, sink: EventSink, /) -> StorageWatch: ...
+class RestWatcher(Protocol):
+    async def watch(self, ctx: RequestContext, options: WatchOptions, sink: EventSink, /) -> StorageWatch: ...
 
 
 @runtime_checkable
 class Connecter(Protocol):
-    async def connect(self, ctx: Context, options: Any, path: str, /) -> Any:
+    async def connect(self, ctx: RequestContext, options: Any, path: str, /) -> Any:
         """Returns a stream (exec, attach, port-forward, proxy, log) for the HTTP side to run."""
 
 
 class CreateOnlyRestHandler:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
-    async def validate_body(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
+    async def validate_body(self, ctx: RequestContext, body: Any) -> Any:  # noqa: ARG002  # used by overrides
         """Validates the body and returns it as validating admission should see it. Raises ApiError if it is invalid."""
         return body
 
@@ -109,7 +109,7 @@ class CreateOnlyRestHandler:
         return False
 
     @abstractmethod
-    async def create(self, ctx: Context, body: Any) -> ObjectResult | StatusResult:
+    async def create(self, ctx: RequestContext, body: Any) -> ObjectResult | StatusResult:
         """Performs the action after admission has allowed it. Raises ApiError."""
 
 
@@ -117,12 +117,12 @@ class CreateOnlyRestHandler:
 class ForwardingDeleter(Protocol):
     """Sends deletions to an extension server, which runs its own admission."""
 
-    async def delete(self, ctx: Context, /) -> ObjectResult: ...
+    async def delete(self, ctx: RequestContext, /) -> ObjectResult: ...
 
-    async def delete_collection(self, ctx: Context, /) -> ListResult: ...
+    async def delete_collection(self, ctx: RequestContext, /) -> ListResult: ...
 
 
-RestHandler = Getter | Lister | Connecter | CreateOnlyRestHandler
+RestHandler = Getter | RestLister | Connecter | CreateOnlyRestHandler
 
 
 class ResourceHandlers(msgspec.Struct, frozen=True, kw_only=True):

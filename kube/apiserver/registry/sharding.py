@@ -57,17 +57,17 @@ def restrict_to_shard(selection: Selection, text: str) -> Selection:
 def _iter_shard_ranges(node: tree.Node) -> Iterator[tuple[str, str, str]]:
     """Yields the field, start and end of each ``shardRange`` call. Raises ValueError."""
     match node:
-        case tree.Call(function="_||_"):
+        case tree.FunctionCall(function="_||_"):
             for each in node.arguments:
                 yield from _iter_shard_ranges(each)
-        case tree.Call(function="shardRange", arguments=[field, first, last]):
+        case tree.FunctionCall(function="shardRange", arguments=[field, first, last]):
             if (path := _format_path(field)) not in _FIELDS:
                 raise ValueError(f"unsupported field path {quote(path)}; supported: {', '.join(_FIELDS)}")
             start, end = _parse_shard_range_bound(first, "hexStart"), _parse_shard_range_bound(last, "hexEnd")
             if int(start, 16) >= int(end, 16):
                 raise ValueError(f"shard range start {start} must be less than end {end}")
             yield path, start, end
-        case tree.Call(function="shardRange"):
+        case tree.FunctionCall(function="shardRange"):
             raise ValueError(f"shardRange() requires exactly 3 arguments, got {len(node.arguments)}")
         case _:
             raise ValueError("only shardRange() and || are allowed")

@@ -2,7 +2,7 @@
 """Strategies define how the objects of a resource are created, updated and deleted.
 
 Source of the semantics: k8s.io/apiserver/pkg/registry/rest (RESTCreateStrategy, RESTUpdateStrategy,
-RESTDeleteStrategy). ``Strategy`` is a working default based on the resource's description and the kind's
+RESTDeleteStrategy). ``RegistryStrategy`` is a working default based on the resource's description and the kind's
 defaults and validation rules. Resources with special rules override its methods. Only the coroutines have
 side effects. Objects are immutable, so methods return modified copies.
 """
@@ -25,7 +25,7 @@ from kube.apimachinery.meta.accessor import ApiObject
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.names import check_path_segment_name, generate_name
 from kube.apimachinery.time import time_from_unix_seconds, to_seconds
-from kube.apiserver.registry.context import Context, Undo
+from kube.apiserver.registry.context import RequestContext, Undo
 from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
@@ -80,14 +80,14 @@ def with_generation(obj: Any, generation: int) -> Any:
     return replace(obj, metadata=replace(obj.metadata, generation=generation))
 
 
-class Strategy:
+class RegistryStrategy:
     """The default behaviour shared by most kinds. ``resource`` is the storage version of the resource."""
 
     def __init__(self, resource: Resource) -> None:
         self.resource = resource
         self._status_is_reset = resource.subresource("status") is not None
 
-    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: RequestContext, new: Any, old: Any) -> None:
         """Raises ApiError (403, 422) if the object's content requires permissions that the user lacks. ``old`` is
         None on create.
         """
@@ -97,7 +97,7 @@ class Strategy:
         field.child("spec", name).forbidden(why)
         return invalid(f"{self.resource.kind}.{self.resource.group}", obj.metadata.name, field.errors)
 
-    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+    async def begin_create_or_update(self, ctx: RequestContext, new: Any, old: Any, undo: Undo) -> Any:
         """Runs before the write is validated, and returns the object to write. A Service gets its cluster IP
         and node ports here. Raises ApiError.
 
@@ -110,14 +110,14 @@ class Strategy:
     def generate_name(self, prefix: str, rng: SeededRandom) -> str:
         return generate_name(prefix, rng)
 
-    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+    def prepare_for_create(self, ctx: RequestContext, obj: Any) -> Any:
         """Normalizes a new object before validation: clears its status and sets its generation to 1."""
         if self._status_is_reset:
             empty = self.resource.objects.zero.status
             obj = obj if obj.status is empty else replace(obj, status=empty)
         return with_generation(obj, 1) if self.resource.generation else obj
 
-    def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
+    def validate(self, ctx: RequestContext, obj: Any) -> list[FieldError]:
         """Returns the validation errors of a new object. If the kind has no rules, only its metadata is checked."""
         rules = validation.get_validators_for_type(obj.__class__)
         if rules is not None:
@@ -126,7 +126,7 @@ class Strategy:
             validate_object_meta, obj.metadata, self.resource.namespaced, check_path_segment_name
         )
 
-    def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:
+    def warnings_on_create(self, ctx: RequestContext, obj: Any) -> Sequence[str]:
         """Returns client warnings, without a ``Warning:`` prefix. Field warnings have the form
         ``path.to.field: message``.
         """
@@ -139,7 +139,7 @@ class Strategy:
 
     # -- update
 
-    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_for_update(self, ctx: RequestContext, new: Any, old: Any) -> Any:
         """Normalizes an update before validation: keeps the old status, and increments the generation if
         anything outside metadata and status changed.
         """
@@ -149,7 +149,7 @@ class Strategy:
             return with_generation(new, old.metadata.generation + 1)
         return new
 
-    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+    def validate_update(self, ctx: RequestContext, new: Any, old: Any) -> list[FieldError]:
         """Returns the validation errors for replacing ``old`` with ``new``."""
         rules = validation.get_validators_for_type(new.__class__)
         if rules is not None and rules.update is not None:
@@ -157,7 +157,9 @@ class Strategy:
             return self._drop_preexisting_errors(ctx, faults, old) if faults else faults
         return self.validate_metadata(new, old)
 
-    def _drop_preexisting_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
+    def _drop_preexisting_errors(
+        self, ctx: RequestContext, faults: list[FieldError], old: Any
+    ) -> list[FieldError]:
         """Drops errors that the old object already had, so that objects accepted under earlier, laxer rules
         can still be updated.
         """
@@ -167,7 +169,7 @@ class Strategy:
         return [fault for fault in faults if fault not in inherited]
 
     def prepend_metadata_errors(
-        self, ctx: Context, faults: list[FieldError], new: Any, old: Any
+        self, ctx: RequestContext, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
         """Validates the metadata, and returns those errors followed by ``faults``.
 
@@ -182,7 +184,7 @@ class Strategy:
         return [*self.validate_metadata(new, old), *faults]
 
     def select_update_blocking_errors(
-        self, ctx: Context, faults: list[FieldError], old: Any
+        self, ctx: RequestContext, faults: list[FieldError], old: Any
     ) -> list[FieldError]:
         """Returns the validation errors that should reject the update."""
         is_deleted = old.metadata.deletion_timestamp is not None
@@ -214,11 +216,11 @@ class Strategy:
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         return field.errors
 
-    def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
+    def warnings_on_update(self, ctx: RequestContext, new: Any, old: Any) -> Sequence[str]:
         found = get_warning_checks_for_kind(new.__class__).update
         return found(new, old) if found is not None else ()
 
-    async def after_update(self, ctx: Context, new: Any, old: Any) -> None:
+    async def after_update(self, ctx: RequestContext, new: Any, old: Any) -> None:
         """Called after an update to release any allocations that only the old object used. Must not raise."""
 
     # -- delete
@@ -226,7 +228,7 @@ class Strategy:
     def warnings_on_delete(self, options: DeleteOptions) -> Iterable[str]:
         return ()
 
-    def check_graceful_delete(self, ctx: Context, obj: Any, options: DeleteOptions) -> int | None:
+    def check_graceful_delete(self, ctx: RequestContext, obj: Any, options: DeleteOptions) -> int | None:
         """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful deletion."""
         return None
 
@@ -234,7 +236,7 @@ class Strategy:
         """Returns whether a deleted object must stay in storage for a reason other than metadata.finalizers."""
         return False
 
-    async def after_delete(self, ctx: Context, obj: Any) -> None:
+    async def after_delete(self, ctx: RequestContext, obj: Any) -> None:
         """Cleans up resources that belonged to the deleted object. Must not raise."""
 
     def mark_as_deleting(self, obj: Any, now: float) -> Any:
@@ -251,7 +253,7 @@ class Strategy:
         return replace(obj, metadata=marked)
 
 
-class StatusStrategy(Strategy):
+class StatusStrategy(RegistryStrategy):
     """The strategy for the status subresource, which updates the status and, for some resources, the
     metadata.
 
@@ -261,15 +263,15 @@ class StatusStrategy(Strategy):
     subresource: ClassVar[str] = "status"
     """The name of the subresource whose validation rules apply."""
 
-    def __init__(self, parent: Strategy) -> None:
+    def __init__(self, parent: RegistryStrategy) -> None:
         super().__init__(parent.resource)
         self.parent = parent
 
-    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_for_update(self, ctx: RequestContext, new: Any, old: Any) -> Any:
         metadata = metadata_for_status_update(self.resource, new.metadata, old.metadata)
         return replace(old, metadata=metadata, status=new.status)
 
-    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+    def validate_update(self, ctx: RequestContext, new: Any, old: Any) -> list[FieldError]:
         rules = validation.get_validators_for_type(new.__class__)
         if rules is not None and self.subresource in rules.subresources:
             return validation.collect_errors(
@@ -277,7 +279,7 @@ class StatusStrategy(Strategy):
             )
         return self.validate_metadata(new, old)
 
-    def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
+    def warnings_on_update(self, ctx: RequestContext, new: Any, old: Any) -> Sequence[str]:
         found = get_warning_checks_for_kind(new.__class__).status if self.subresource == "status" else None
         return found(new, old) if found is not None else ()
 
@@ -287,7 +289,7 @@ class StatusStrategy(Strategy):
     def must_keep_even_without_finalizers(self, obj: Any) -> bool:
         return self.parent.must_keep_even_without_finalizers(obj)
 
-    async def after_delete(self, ctx: Context, obj: Any) -> None:
+    async def after_delete(self, ctx: RequestContext, obj: Any) -> None:
         await self.parent.after_delete(ctx, obj)
 
 

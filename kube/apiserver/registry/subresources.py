@@ -22,10 +22,10 @@ from kube.apimachinery.managedfields.scale import (
 )
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, Preconditions
 from kube.apimachinery.names import name_is_dns_subdomain
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVersion
 
 
@@ -34,20 +34,20 @@ class ScaleRest:
     ``with_replicas``, ``replicas_paths`` and ``validate``.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: RegistryStore) -> None:
         self.store = store
 
-    def get_scale(self, ctx: Context, obj: Any) -> Scale:  # noqa: ARG002  # custom resources need the context
+    def get_scale(self, ctx: RequestContext, obj: Any) -> Scale:  # noqa: ARG002  # custom resources need the context
         return build_scale(obj)
 
-    def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # used by overrides
+    def with_replicas(self, ctx: RequestContext, obj: Any, replicas: int) -> Any:  # noqa: ARG002  # used by overrides
         return replace(obj, spec=replace(obj.spec, replicas=replicas))
 
-    def replicas_paths(self, ctx: Context) -> Mapping[str, Path]:
+    def replicas_paths(self, ctx: RequestContext) -> Mapping[str, Path]:
         """Returns the path of the replica count in each API version that can be scaled."""
         return {ctx.resource.api_version: REPLICAS}
 
-    def validate(self, ctx: Context, scale: Scale) -> None:
+    def validate(self, ctx: RequestContext, scale: Scale) -> None:
         """Validates a Scale that a client sent. Raises ApiError (400, 422)."""
         field = Field(features=ctx.features)
         validate_object_meta(scale.metadata, True, name_is_dns_subdomain, field)
@@ -55,17 +55,19 @@ class ScaleRest:
         if field.errors:
             raise invalid("Scale.autoscaling", ctx.name, field.errors)
 
-    async def get(self, ctx: Context) -> ObjectResult:
+    async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await self.store.get(ctx)
         return ObjectResult(self.get_scale(ctx, found.object))
 
-    def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> OptimisticKeyUpdate:
+    def begin_update(self, ctx: RequestContext, _: Preconditions | None, **__: bool) -> OptimisticKeyUpdate:
         """Starts an update of the object being scaled, which must already exist. The UID precondition is
         checked later, in ``apply_scale``.
         """
         return self.store.begin_update(ctx, None, may_create=False)
 
-    def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:
+    def build_scale_storage_entry(
+        self, ctx: RequestContext, stored: StoredObjectVersion
+    ) -> StoredObjectVersion:
         """Builds the Scale of a stored object, with managedFields that show who owns the replica count."""
         paths = self.replicas_paths(ctx)
         managers = managed_fields_for_scale(stored.object.metadata.managed_fields, paths)
@@ -73,7 +75,7 @@ class ScaleRest:
             stored.key, stored.revision, with_managed_fields(self.get_scale(ctx, stored.object), managers)
         )
 
-    def apply_scale(self, ctx: Context, old: Any, scale: Scale) -> Any:
+    def apply_scale(self, ctx: RequestContext, old: Any, scale: Scale) -> Any:
         """Returns the object with the Scale's replica count and field managers applied. Raises ApiError (400,
         409, 422).
         """
@@ -117,7 +119,7 @@ def build_scale(obj: Any) -> Scale:
     )
 
 
-def _check_uid_precondition(ctx: Context, scale: Scale, uid: str) -> None:
+def _check_uid_precondition(ctx: RequestContext, scale: Scale, uid: str) -> None:
     """Raises ApiError (409) if the request requires a UID other than ``uid``."""
     if scale.metadata.uid and scale.metadata.uid != uid:
         why = f"Precondition failed: UID in precondition: {scale.metadata.uid}, UID in object meta: {uid}"

@@ -58,8 +58,8 @@ from kube.apiserver.registry.selection import FieldGetter, make_field_getter
 from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceIPAndPortRanges
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.services.strategy import ServiceStrategy
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS, ControllerDependency
 from kube.apiserver.registry.volumes import (
@@ -80,7 +80,7 @@ index.
 """
 
 
-STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
+STRATEGIES: Final[Mapping[Name, type[RegistryStrategy]]] = {
     ("", "events"): traits.EventStrategy,
     ("", "limitranges"): traits.LimitRangeStrategy,
     ("", "namespaces"): NamespaceStrategy,
@@ -121,7 +121,7 @@ SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]
 """The strategies of subresources that update part of their parent object."""
 
 
-STORES: Final[Mapping[Name, type[Store]]] = {
+STORES: Final[Mapping[Name, type[RegistryStore]]] = {
     ("", "namespaces"): TwoPhaseDeletionStore,
     ("apiextensions.k8s.io", "customresourcedefinitions"): TwoPhaseDeletionStore,
 }
@@ -137,26 +137,28 @@ def install_resource(
     registry: Registry,
     resource: Resource,
     make_storage: MakeStorage,
-    strategy: Strategy,
+    strategy: RegistryStrategy,
     unattended: Sequence[ControllerDependency] = (),
     *,
-    store_of: Callable[[str, str], Store] | None = None,
+    store_of: Callable[[str, str], RegistryStore] | None = None,
     issuer: TokenIssuer | None = None,
     authorizer: Authorizer = ALLOW_ALL,
-) -> Store:
+) -> RegistryStore:
     """Installs a stored resource and its subresources. ``store_of`` looks up other stores that some
     subresources need.
     """
     name = (resource.group, resource.plural)
-    store = STORES.get(name, Store)(strategy, _create_storage(resource, make_storage), unattended)
+    store = STORES.get(name, RegistryStore)(strategy, _create_storage(resource, make_storage), unattended)
     subresources = {} if store_of is None else _build_action_subresources(store, store_of, issuer, authorizer)
     for subresource in resource.subresources:
         part = subresource.name
         make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
         if name == ("certificates.k8s.io", "podcertificaterequests"):
-            subresources[part] = Store(PodCertificateStatusStrategy(strategy, authorizer), store.storage)
+            subresources[part] = RegistryStore(
+                PodCertificateStatusStrategy(strategy, authorizer), store.storage
+            )
         elif make is not None:
-            subresources[part] = Store(make(strategy), store.storage)
+            subresources[part] = RegistryStore(make(strategy), store.storage)
         elif part == "scale":
             subresources[part] = ScaleRest(store)
         elif part == "binding":
@@ -166,7 +168,10 @@ def install_resource(
 
 
 def _build_action_subresources(
-    store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None, authorizer: Authorizer
+    store: RegistryStore,
+    store_of: Callable[[str, str], RegistryStore],
+    issuer: TokenIssuer | None,
+    authorizer: Authorizer,
 ) -> dict[str, Any]:
     """Returns the handlers for action subresources, such as proxy, eviction and token."""
     match store.resource.group, store.resource.plural:
@@ -200,7 +205,7 @@ def install_all_resources(
     service_range: str = DEFAULT_CIDR,
     tuning: Tuning = DEFAULT_TUNING,
     features: EnabledFeatureGates = LATEST,
-) -> Mapping[Name, Store]:
+) -> Mapping[Name, RegistryStore]:
     """Installs every resource in the registry's table, and returns the stores by group and resource. Raises
     LookupError if a resource has no handler.
 
@@ -226,7 +231,7 @@ def install_all_resources(
         return entry is not None and bool(entry.object.spec.holder_identity)
 
     @cache
-    def get_store(group: str, plural: str) -> Store:
+    def get_store(group: str, plural: str) -> RegistryStore:
         """Returns a resource's store, first creating any stores that its strategy depends on."""
         resource, needed = resources[group, plural], REQUIRED_CONTROLLERS.get((group, plural), ())
         unattended = [
@@ -245,12 +250,14 @@ def install_all_resources(
             authorizer=authorizer,
         )
 
-    def build_resource_strategy(resource: Resource) -> Strategy:
+    def build_resource_strategy(resource: Resource) -> RegistryStrategy:
         match resource.group, resource.plural:
             case "", "pods":
                 return PodStrategy(resource, has_gangs=POD_GROUPS in registry.table)
             case "", "events" if tuning.event_ttl != resource.ttl:
-                return STRATEGIES.get(("", "events"), Strategy)(replace(resource, ttl=tuning.event_ttl))
+                return STRATEGIES.get(("", "events"), RegistryStrategy)(
+                    replace(resource, ttl=tuning.event_ttl)
+                )
             case "", "services":
                 addresses, cidrs = (
                     get_store("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
@@ -276,7 +283,7 @@ def install_all_resources(
             case "rbac.authorization.k8s.io", _ if guard is not None:
                 roles = {"Role": get_store(RBAC, "roles"), "ClusterRole": get_store(RBAC, "clusterroles")}
                 return EscalationCheckStrategy(resource, guard, roles)
-        return STRATEGIES.get((resource.group, resource.plural), Strategy)(resource)
+        return STRATEGIES.get((resource.group, resource.plural), RegistryStrategy)(resource)
 
     stores = {name: get_store(*name) for name in resources}
     _install_virtual_resources(
@@ -286,7 +293,7 @@ def install_all_resources(
 
 
 def _install_virtual_resources(
-    registry: Registry, stores: Mapping[Name, Store], given: Mapping[Name, Any]
+    registry: Registry, stores: Mapping[Name, RegistryStore], given: Mapping[Name, Any]
 ) -> None:
     """Installs the virtual resources, which have no stored objects."""
     computed = {**given, ("", "bindings"): BindingRest(stores["", "pods"])}

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 
 _PENDING: Final = "Pending"
 _ALLOWED_DATA_SOURCE_KINDS: Final = (
@@ -21,8 +21,8 @@ _ALLOWED_DATA_SOURCE_KINDS: Final = (
 """The API groups and kinds that dataSource can name."""
 
 
-class PersistentVolumeStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: v1.PersistentVolume) -> v1.PersistentVolume:
+class PersistentVolumeStrategy(RegistryStrategy):
+    def prepare_for_create(self, ctx: RequestContext, obj: v1.PersistentVolume) -> v1.PersistentVolume:
         status = v1.PersistentVolumeStatus(
             phase=_PENDING, last_phase_transition_time=time_from_unix_seconds(ctx.now)
         )
@@ -31,7 +31,7 @@ class PersistentVolumeStrategy(Strategy):
 
 class VolumeStatusStrategy(StatusStrategy):
     def prepare_for_update(
-        self, ctx: Context, new: v1.PersistentVolume, old: v1.PersistentVolume
+        self, ctx: RequestContext, new: v1.PersistentVolume, old: v1.PersistentVolume
     ) -> v1.PersistentVolume:
         status, before = new.status, old.status
         since = status.last_phase_transition_time
@@ -43,20 +43,22 @@ class VolumeStatusStrategy(StatusStrategy):
         return replace(old, metadata=new.metadata, status=status)
 
 
-class PersistentVolumeClaimStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: v1.PersistentVolumeClaim) -> v1.PersistentVolumeClaim:
+class PersistentVolumeClaimStrategy(RegistryStrategy):
+    def prepare_for_create(
+        self, ctx: RequestContext, obj: v1.PersistentVolumeClaim
+    ) -> v1.PersistentVolumeClaim:
         obj = replace(obj, status=v1.PersistentVolumeClaimStatus(phase=_PENDING))
         return _sync_data_source_fields(_drop_unsupported_data_sources(ctx, obj, None))
 
     def prepare_for_update(
-        self, ctx: Context, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim
+        self, ctx: RequestContext, new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim
     ) -> v1.PersistentVolumeClaim:
         new = super().prepare_for_update(ctx, new, old)
         return _sync_data_source_fields(_drop_unsupported_data_sources(ctx, new, old))
 
 
 def _drop_unsupported_data_sources(
-    ctx: Context, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
+    ctx: RequestContext, claim: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim | None
 ) -> v1.PersistentVolumeClaim:
     """Drops the data sources that upstream ignores: cross-namespace references, and unknown kinds in dataSource."""
     spec, before = claim.spec, old.spec if old is not None else v1.PersistentVolumeClaimSpec()

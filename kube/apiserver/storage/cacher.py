@@ -25,7 +25,7 @@ from kube.apimachinery.errors import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage import continue_token
 from kube.apiserver.storage.cache_metrics import WatchCacheStats
-from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.storage.errors import StorageKeyNotFoundError
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.history import HistoryReader
 from kube.apiserver.storage.interface import (
@@ -40,7 +40,7 @@ from kube.apiserver.storage.interface import (
 )
 from kube.apiserver.storage.store_follower import WAIT_SECONDS, WatchCacheFeeder
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
-from kube.apiserver.storage.watchers import CacheWatcherRegistry, Watcher
+from kube.apiserver.storage.watchers import CacheWatcherRegistry, StorageWatcher
 from kube.base.clock import Clock
 from kube.base.concurrency.checkpoints import iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import TaskOwner
@@ -206,7 +206,7 @@ class Cacher:
         await self._follower.wait_for_revision(revision)
         entry = self._cache.get(key)
         if entry is None:
-            raise KeyNotFoundError(key)
+            raise StorageKeyNotFoundError(key)
         return entry
 
     async def _get_from_store(self, key: bytes, revision: int) -> StoredObjectVersion:
@@ -251,7 +251,7 @@ class Cacher:
 
     # -- watches
 
-    async def watch(self, options: WatchOptions, sink: EventSink) -> Watcher:
+    async def watch(self, options: WatchOptions, sink: EventSink) -> StorageWatcher:
         """Starts a watch, and delivers its initial events before returning.
 
         If the requested revision is older than the cache's history, the missing events are read from the
@@ -276,7 +276,7 @@ class Cacher:
             raise
         return watcher
 
-    async def _deliver_current_state(self, options: WatchOptions, watcher: Watcher) -> None:
+    async def _deliver_current_state(self, options: WatchOptions, watcher: StorageWatcher) -> None:
         initial: list[StoredEvent] = []
         entries = await self._select_entries(options.selection)
         async for batch in iter_batches_with_checkpoints(entries, cost=1 if options.flow is None else 3):

@@ -10,7 +10,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
-from kube.store.errors import Code, CompactedError, StoreError
+from kube.store.errors import CompactedError, StoreError, StoreErrorCode
 from kube.store.kv import Store
 
 log = get_logger(__name__)
@@ -106,7 +106,7 @@ class StoreCompactor:
         except CompactedError:
             log.debug("already compacted by another API server", revision=revision)
         except StoreError as error:
-            if error.code is not Code.FAILED_PRECONDITION:
+            if error.code is not StoreErrorCode.FAILED_PRECONDITION:
                 raise
             # Only an administrator can change this, so the next attempt waits for a whole interval.
             if str(error) != self._last_refusal:

@@ -29,7 +29,7 @@ class StorageError(Exception):
         self.detail = detail
 
 
-class KeyNotFoundError(StorageError):
+class StorageKeyNotFoundError(StorageError):
     code = 1
     text = "key not found"
 

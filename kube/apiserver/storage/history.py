@@ -9,7 +9,7 @@ from kube.apiserver.storage.errors import CorruptObjectError
 from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import CacheEvent, WatchCache
-from kube.apiserver.storage.watchers import Watcher
+from kube.apiserver.storage.watchers import StorageWatcher
 from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import checkpoint, iter_batches_with_checkpoints
 from kube.base.concurrency.tasks import TaskOwner
@@ -37,7 +37,7 @@ class HistoryReader:
         self._tasks = tasks
         self._undelivered: dict[_EventKey, _EventReference] = {}
 
-    async def catch_up(self, watcher: Watcher) -> None:
+    async def catch_up(self, watcher: StorageWatcher) -> None:
         """Delivers the changes after the watcher's position, until the watcher is live, paused or closed.
 
         Raises ApiError (410) if they are compacted, and StoreError.
@@ -51,7 +51,7 @@ class HistoryReader:
         finally:
             backlog.report(False)
 
-    def resume(self, watcher: Watcher) -> None:
+    def resume(self, watcher: StorageWatcher) -> None:
         """Catches up in the background. An error ends the watch."""
 
         async def run() -> None:
@@ -66,7 +66,7 @@ class HistoryReader:
         if not self._tasks.closed:
             self._tasks.start(run(), name="watch catch-up")
 
-    def share(self, watcher: Watcher, events: list[StoredEvent]) -> list[StoredEvent]:
+    def share(self, watcher: StorageWatcher, events: list[StoredEvent]) -> list[StoredEvent]:
         """Replaces past events with the equal ones that other slow receivers still hold, so that each is decoded
         and encoded only once in memory.
         """
@@ -87,7 +87,7 @@ class HistoryReader:
     def _forget_event(self, reference: _EventReference) -> None:
         self._undelivered.pop(reference.key, None)
 
-    async def _deliver_page(self, watcher: Watcher, page_bytes: float) -> None:
+    async def _deliver_page(self, watcher: StorageWatcher, page_bytes: float) -> None:
         if watcher.position >= self._cache.floor:
             changes, through = self._read_cache(watcher.position, page_bytes)
         else:

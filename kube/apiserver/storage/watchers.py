@@ -1,4 +1,4 @@
-"""The watchers of one watch cache. Only the methods of ``Watcher`` change a watcher's state:
+"""The watchers of one watch cache. Only the methods of ``StorageWatcher`` change a watcher's state:
 
     From         To           When                                    In
     (new)        CATCHING_UP  the watch starts                        __init__
@@ -42,7 +42,7 @@ that was just bound to that node gives (events, False, True).
 """
 
 
-class State(Enum):
+class WatcherState(Enum):
     CATCHING_UP = auto()
     """The watcher gets its initial events, or the history after its ``position``."""
     LIVE = auto()
@@ -55,11 +55,11 @@ class State(Enum):
 
 
 # These are checked for each event and watcher, and reading an enum's attribute is slow in Python 3.11.
-_LIVE: Final = State.LIVE
-_CLOSED: Final = State.CLOSED
+_LIVE: Final = WatcherState.LIVE
+_CLOSED: Final = WatcherState.CLOSED
 
 
-class Watcher:
+class StorageWatcher:
     """A single watch, which is also the handle to cancel it."""
 
     __slots__ = (
@@ -92,7 +92,7 @@ class Watcher:
         self.bookmarks = options.bookmarks
         self.flow = options.flow
         self.delivered = 0
-        self.state = State.CATCHING_UP
+        self.state = WatcherState.CATCHING_UP
         self.position = watchers.revision
         """While the watcher is not live, it has received every change up to this revision."""
         self._last_revision: int | None = None
@@ -173,12 +173,12 @@ class Watcher:
             self._pause(self.flow)
 
     def _pause(self, flow: WatchFlow) -> None:
-        self.state = State.PAUSED
+        self.state = WatcherState.PAUSED
         flow.on_resume = self._resume
 
     def _resume(self) -> None:
-        if self.state is State.PAUSED:
-            self.state = State.CATCHING_UP
+        if self.state is WatcherState.PAUSED:
+            self.state = WatcherState.CATCHING_UP
             self._watchers.catch_up(self)
 
 
@@ -186,13 +186,16 @@ class CacheWatcherRegistry:
     """All watchers of one cache. ``catch_up`` is called when the receiver of a paused watcher resumes it."""
 
     def __init__(
-        self, cache: WatchCache, make_bookmark: Callable[[], StoredEvent], catch_up: Callable[[Watcher], None]
+        self,
+        cache: WatchCache,
+        make_bookmark: Callable[[], StoredEvent],
+        catch_up: Callable[[StorageWatcher], None],
     ) -> None:
         self._cache = cache
         self.make_bookmark = make_bookmark
         self.catch_up = catch_up
-        self._places: dict[Place, dict[Watcher, None]] = {}
-        self._all: dict[Watcher, None] = {}
+        self._places: dict[Place, dict[StorageWatcher, None]] = {}
+        self._all: dict[StorageWatcher, None] = {}
 
     def __len__(self) -> int:
         return len(self._all)
@@ -201,15 +204,15 @@ class CacheWatcherRegistry:
     def revision(self) -> int:
         return self._cache.revision
 
-    def add(self, sink: EventSink, options: WatchOptions) -> Watcher:
+    def add(self, sink: EventSink, options: WatchOptions) -> StorageWatcher:
         """Registers a watcher at the current revision. It is not live yet."""
         place, filter_ = self._choose_index_key(options.selection)
-        watcher = Watcher(self, sink, place, filter_, options)
+        watcher = StorageWatcher(self, sink, place, filter_, options)
         self._places.setdefault(place, {})[watcher] = None
         self._all[watcher] = None
         return watcher
 
-    def remove(self, watcher: Watcher) -> None:
+    def remove(self, watcher: StorageWatcher) -> None:
         del self._all[watcher]
         place = self._places[watcher.place]
         del place[watcher]
@@ -267,7 +270,7 @@ class CacheWatcherRegistry:
                     parts[after].append((views, False, True))
         return parts
 
-    def select_past_events(self, watcher: Watcher, changes: Sequence[CacheEvent]) -> list[StoredEvent]:
+    def select_past_events(self, watcher: StorageWatcher, changes: Sequence[CacheEvent]) -> list[StoredEvent]:
         """Returns the events that a watcher should receive for past changes."""
         filter_ = watcher.filter
         events = (

@@ -13,7 +13,7 @@ from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
 from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
-from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, parse_rule
+from kube.apiserver.testbench.rules import WATCH_ACTIONS, FaultSelection, RuleSpec, parse_rule
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_timer_scheduler
 from kube.base.durations import Span, parse_positive_duration, to_whole_seconds
@@ -160,7 +160,9 @@ class Faults:
     def __iter__(self) -> Iterator[Rule]:
         return iter((*self._rules.values(), *(rule for rule, _ in self._traffic_rules.values())))
 
-    def fail(self, *, status: int = 500, retry_after: Span | None = None, **which: Unpack[Selection]) -> Rule:
+    def fail(
+        self, *, status: int = 500, retry_after: Span | None = None, **which: Unpack[FaultSelection]
+    ) -> Rule:
         """Rejects requests with ``status`` (400 to 599). A 429 tells the client to retry after
         ``retry_after`` seconds (default 1).
         """
@@ -173,29 +175,29 @@ class Faults:
             }
         )
 
-    def delay(self, seconds: Span, **which: Unpack[Selection]) -> Rule:
+    def delay(self, seconds: Span, **which: Unpack[FaultSelection]) -> Rule:
         """Delays requests before they are executed."""
         return self.add({"action": "delay", "seconds": seconds, **which})
 
-    def drop(self, **which: Unpack[Selection]) -> Rule:
+    def drop(self, **which: Unpack[FaultSelection]) -> Rule:
         """Closes the connection without executing the request."""
         return self.add({"action": "drop", **which})
 
-    def lose_answer(self, **which: Unpack[Selection]) -> Rule:
+    def lose_answer(self, **which: Unpack[FaultSelection]) -> Rule:
         """Executes writes, then closes the connection instead of sending the response."""
         return self.add({"action": "lose-answer", **which})
 
-    def delay_watches(self, seconds: Span | None = None, **which: Unpack[Selection]) -> Rule:
+    def delay_watches(self, seconds: Span | None = None, **which: Unpack[FaultSelection]) -> Rule:
         """Delays the events of existing and new watches. Without ``seconds``, events are held until the rule
         is removed.
         """
         return self.add({"action": "delay-watches", "seconds": seconds, **which})
 
-    def break_watches(self, **which: Unpack[Selection]) -> Rule:
+    def break_watches(self, **which: Unpack[FaultSelection]) -> Rule:
         """Closes the connections of existing and new watches."""
         return self.add({"action": "break-watches", **which})
 
-    def expire_watches(self, **which: Unpack[Selection]) -> Rule:
+    def expire_watches(self, **which: Unpack[FaultSelection]) -> Rule:
         """Ends existing and new watches with status 410, which forces their clients to relist."""
         return self.add({"action": "expire-watches", **which})
 

@@ -25,7 +25,7 @@ _VERB_ALIASES: Final = {"put": "update", "replace": "update", "post": "create", 
 _REJECTION_MESSAGE: Final = "a test bench rule rejected the request"
 
 
-class Selection(TypedDict, total=False):
+class FaultSelection(TypedDict, total=False):
     """The keyword arguments that select which requests an injected fault applies to. An omitted argument
     matches everything.
     """

@@ -39,7 +39,7 @@ from kube.client.http.metrics import RestMetrics
 if TYPE_CHECKING:
     import aiohttp
 
-    from kube.apiserver.webhook.transport import Transport
+    from kube.apiserver.webhook.transport import WebhookTransport
 
 _MAX_PORT: Final = 65535
 MAX_RESPONSE_BYTES: Final = 1024 * 1024
@@ -72,7 +72,7 @@ class WebhookClient:
         self._metrics = RestMetrics(metrics or Metrics())
         self.services = services
         self._contexts = TlsContextCache()
-        self._transport: Transport | None = None
+        self._transport: WebhookTransport | None = None
         self._library: Any = None
         self._in_flight: list[tuple[str, float]] = []
         """The description and start time (event loop time) of each in-flight request."""

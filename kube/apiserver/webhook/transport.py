@@ -33,7 +33,7 @@ ValueError from an invalid host or an invalid proxy environment variable.
 """
 
 
-class Transport:
+class WebhookTransport:
     """Pools connections. It does not follow redirects, store cookies or decompress responses."""
 
     def __init__(self) -> None:

@@ -14,7 +14,7 @@ from kube.base.unpatched import asyncio
 T = TypeVar("T")
 
 CURRENT_PROCESS: Final[ContextVar[Any]] = ContextVar("kube_process", default=None)
-"""The current ``kube.simulation.network.hosts.Process``, or None outside of a container."""
+"""The current ``kube.simulation.network.hosts.SimulatedProcess``, or None outside of a container."""
 
 
 async def run_outside_process(work: Awaitable[T]) -> T:

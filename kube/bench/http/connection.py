@@ -40,17 +40,17 @@ class RefusedError(BenchmarkError):
 
 
 @dataclass(eq=False)
-class Endpoint:
+class ApiEndpoint:
     """An API server, and the credentials for it."""
 
     url: str
     tls: ssl.SSLContext | None
     headers: tuple[tuple[str, str], ...] = ()
     server_name: str = ""
-    reload: "Callable[[], Endpoint] | None" = None
+    reload: "Callable[[], ApiEndpoint] | None" = None
     """Fetches the credentials again."""
     renewals: int = 0
-    _idle: "list[Connection] | None" = field(default=None, init=False)
+    _idle: "list[LoadConnection] | None" = field(default=None, init=False)
 
     @contextmanager
     def keep_alive(self) -> Iterator[None]:
@@ -109,8 +109,8 @@ class Endpoint:
         content = b"".join(connection.body)
         return json.loads(content) if content.startswith(b"{") else content
 
-    def _exchange(self, method: str, path: str, body: Any) -> "Connection":
-        connection = self._idle.pop() if self._idle else Connection(self)
+    def _exchange(self, method: str, path: str, body: Any) -> "LoadConnection":
+        connection = self._idle.pop() if self._idle else LoadConnection(self)
         with ExitStack() as cleanup:
             cleanup.callback(connection.close)
             connection.send(self.request(method, path, body))
@@ -123,10 +123,10 @@ class Endpoint:
         return connection
 
 
-class Connection:
+class LoadConnection:
     """``status`` is 0 until the response to the last request is complete. All methods raise BenchmarkError."""
 
-    def __init__(self, endpoint: Endpoint) -> None:
+    def __init__(self, endpoint: ApiEndpoint) -> None:
         self.status = 0
         self.is_reusable = True
         self.body: MutableSequence[bytes] = []

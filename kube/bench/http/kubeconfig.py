@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from kube.base.clock import SystemClock
 from kube.bench.errors import BenchmarkError
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.target import record_server
 from kube.bench.reporting import busy
 from kube.bench.reporting.report import Report
@@ -22,7 +22,9 @@ from kube.client.kubeconfig.kubeconfig import load
 from kube.client.tls import create_tls_context
 
 
-def endpoint_of(path: Path, context: str | None, *, ask: bool, preview: Callable[[], str] = str) -> Endpoint:
+def endpoint_of(
+    path: Path, context: str | None, *, ask: bool, preview: Callable[[], str] = str
+) -> ApiEndpoint:
     """Sends nothing, resolves no name and runs no plugin until the user has confirmed. Raises BenchmarkError.
 
     ``preview`` returns what is shown before the question.
@@ -44,7 +46,7 @@ def endpoint_of(path: Path, context: str | None, *, ask: bool, preview: Callable
     return _authenticate(connection)
 
 
-def _authenticate(connection: Connection) -> Endpoint:
+def _authenticate(connection: Connection) -> ApiEndpoint:
     try:
         credential = Credential()
         if connection.exec is not None and not connection.has_credentials:
@@ -54,12 +56,12 @@ def _authenticate(connection: Connection) -> Endpoint:
         tls = create_tls_context(connection, *keys) if connection.server.startswith("https:") else None
     except KubeconfigError as error:
         raise BenchmarkError(str(error)) from None
-    return Endpoint(
+    return ApiEndpoint(
         connection.server, tls, tuple(headers), connection.tls_server_name, partial(_authenticate, connection)
     )
 
 
-def record_borrowed_server(report: Report, endpoint: Endpoint) -> None:
+def record_borrowed_server(report: Report, endpoint: ApiEndpoint) -> None:
     url = urlsplit(endpoint.url)
     record_server(report, endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}")
     if is_loopback(endpoint.url):

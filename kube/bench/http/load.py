@@ -10,7 +10,7 @@ from typing import Self
 
 from kube.base.process.descriptors import raise_open_file_limit
 from kube.bench.errors import BenchmarkError
-from kube.bench.http.connection import TIMEOUT, Connection, Endpoint
+from kube.bench.http.connection import TIMEOUT, ApiEndpoint, LoadConnection
 from kube.bench.processes import processor_seconds
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import GENERATOR_CHART, percentile
@@ -75,7 +75,7 @@ class Generator:
     def __init__(self, pids: tuple[int, ...] = ()) -> None:
         self._pids = pids
         self._selector = selectors.DefaultSelector()
-        self._connections: list[Connection] = []
+        self._connections: list[LoadConnection] = []
         self.began = 0.0
         self.idle = 0.0
         """The seconds spent waiting for data, without the time by which a wait overran its timeout."""
@@ -91,12 +91,12 @@ class Generator:
         self._selector.close()
         gc.enable()
 
-    def add(self, connection: Connection, on_data: Callable[[], None]) -> None:
+    def add(self, connection: LoadConnection, on_data: Callable[[], None]) -> None:
         self._connections.append(connection)
         connection.socket.settimeout(None)  # with a timeout, each read would be two system calls
         self._selector.register(connection.socket, selectors.EVENT_READ, on_data)
 
-    def remove(self, connection: Connection) -> None:
+    def remove(self, connection: LoadConnection) -> None:
         self._selector.unregister(connection.socket)
         self._connections.remove(connection)
         connection.close()
@@ -140,9 +140,9 @@ class Caller:
     """
 
     def __init__(
-        self, generator: Generator, endpoint: Endpoint, on_answer: Callable[["Caller"], None]
+        self, generator: Generator, endpoint: ApiEndpoint, on_answer: Callable[["Caller"], None]
     ) -> None:
-        self.connection = Connection(endpoint)
+        self.connection = LoadConnection(endpoint)
         self.since = 0.0
         """When the current request was due."""
         self._generator, self._endpoint, self._on_answer = generator, endpoint, on_answer
@@ -152,7 +152,7 @@ class Caller:
 
     def send(self, request: bytes, since: float) -> None:
         if self._is_closed:
-            self.connection, self._is_closed = Connection(self._endpoint), False
+            self.connection, self._is_closed = LoadConnection(self._endpoint), False
             self._generator.add(self.connection, self._receive)
         self.since = since
         self._is_waiting = True
@@ -185,7 +185,7 @@ class ClosedLoop:
     """Each connection sends its next request after the previous response. An unsuccessful response is an error."""
 
     def __init__(
-        self, generator: Generator, endpoint: Endpoint, requests: Iterable[bytes], connections: int
+        self, generator: Generator, endpoint: ApiEndpoint, requests: Iterable[bytes], connections: int
     ) -> None:
         self._requests = list(requests)[::-1]
         self._callers = [Caller(generator, endpoint, self._answered) for _ in range(connections)]
@@ -209,7 +209,7 @@ class ClosedLoop:
 class OpenLoop:
     """Sends each request when it is due, or later when a connection is free. An unsuccessful response is an error."""
 
-    def __init__(self, generator: Generator, endpoint: Endpoint, connections: int) -> None:
+    def __init__(self, generator: Generator, endpoint: ApiEndpoint, connections: int) -> None:
         self._free = deque(Caller(generator, endpoint, self._answered) for _ in range(connections))
         self._waiting: deque[tuple[bytes, float, list[float]]] = deque()
         self._busy: dict[Caller, list[float]] = {}
@@ -236,7 +236,7 @@ class OpenLoop:
 
 
 def closed_loop(
-    endpoint: Endpoint, requests: Iterable[bytes], connections: int, pids: tuple[int, ...] = ()
+    endpoint: ApiEndpoint, requests: Iterable[bytes], connections: int, pids: tuple[int, ...] = ()
 ) -> Sample:
     """Timing starts when the connections are open. Raises BenchmarkError."""
     with Generator(pids) as generator:

@@ -12,7 +12,7 @@ from msgspec import DecodeError, Struct
 from msgspec.json import Decoder
 
 from kube.bench.errors import BenchmarkError
-from kube.bench.http.connection import Connection, Endpoint
+from kube.bench.http.connection import ApiEndpoint, LoadConnection
 from kube.bench.http.load import Caller, Generator
 
 T = TypeVar("T")
@@ -33,7 +33,7 @@ class Object(Struct, gc=False):
     metadata: Metadata
 
 
-class Event(Struct, Generic[T], gc=False):
+class StreamEvent(Struct, Generic[T], gc=False):
     type: str
     object: T
 
@@ -41,7 +41,7 @@ class Event(Struct, Generic[T], gc=False):
 decode_object = Decoder(Object, strict=False).decode
 
 
-class Watch(Connection):
+class TimedWatch(LoadConnection):
     """Records when each event arrives.
 
     kube-apiserver ends watches during a burst, until its buffers have grown. Such a watch resumes and misses no
@@ -53,12 +53,12 @@ class Watch(Connection):
     def __init__(
         self,
         generator: Generator,
-        endpoint: Endpoint,
+        endpoint: ApiEndpoint,
         query: str,
         version: int,
         *,
-        form: Any = Event[Object],
-        on_event: Callable[[Event[Any], bytes, float], None] | None = None,
+        form: Any = StreamEvent[Object],
+        on_event: Callable[[StreamEvent[Any], bytes, float], None] | None = None,
     ) -> None:
         super().__init__(endpoint)
         self.resource = query.partition("?")[0].rpartition("/")[2]
@@ -122,7 +122,7 @@ class Watch(Connection):
 
 
 @dataclass(slots=True)
-class Call:
+class TimedCall:
     """A request. Its latency counts from ``due``. Without ``on_response``, the response's body is not kept."""
 
     request: bytes
@@ -139,23 +139,23 @@ class Call:
     """Where to read the object if a create has taken effect although it failed."""
 
 
-class Pool:
+class CallPool:
     """Connections for calls. Like client-go, it repeats a call that gets 429, and renews its credentials
     after 401. With ``expects_failures``, it also repeats a call that gets a server error. Other failures raise BenchmarkError.
     """
 
     def __init__(
-        self, generator: Generator, endpoint: Endpoint, size: int, *, expects_failures: bool = False
+        self, generator: Generator, endpoint: ApiEndpoint, size: int, *, expects_failures: bool = False
     ) -> None:
         self.free = [Caller(generator, endpoint, self._handle_response) for _ in range(size)]
-        self.calls: dict[Caller, Call] = {}
+        self.calls: dict[Caller, TimedCall] = {}
         self.throttled = 0
         self.failed = 0
         self._expects_failures = expects_failures
         self._endpoint = endpoint
         self._retries: deque[tuple[float, Caller]] = deque()
 
-    def send(self, call: Call) -> None:
+    def send(self, call: TimedCall) -> None:
         """Requires a free connection."""
         caller = self.free.pop()
         self.calls[caller] = call

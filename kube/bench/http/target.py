@@ -4,7 +4,7 @@ import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.reporting.report import Report
 
 NAMESPACES = "/api/v1/namespaces"
@@ -16,12 +16,12 @@ RUN_LABEL = "bench.kube-actors.dev/run"
 class RunTarget:
     """``pids`` are the cluster's processes, if they are known."""
 
-    endpoint: Endpoint
+    endpoint: ApiEndpoint
     namespace: str
     pids: tuple[int, ...] = ()
     guest_id: str = field(default="", kw_only=True)
     """The ID of a run in a namespace that is not its own. Other runs are named after their namespace."""
-    admin: Endpoint | None = field(default=None, kw_only=True)
+    admin: ApiEndpoint | None = field(default=None, kw_only=True)
     """The administrator of the command's own cluster."""
 
     @property
@@ -51,12 +51,12 @@ def generate_run_id() -> str:
     return f"kube-bench-{secrets.token_hex(4)}"
 
 
-def build_target(endpoint: Endpoint, namespace: str | None, pids: tuple[int, ...] = ()) -> RunTarget:
+def build_target(endpoint: ApiEndpoint, namespace: str | None, pids: tuple[int, ...] = ()) -> RunTarget:
     run_id = generate_run_id()
     return RunTarget(endpoint, namespace or run_id, pids, guest_id=run_id if namespace else "")
 
 
-def record_server(report: Report, endpoint: Endpoint, address: str) -> None:
+def record_server(report: Report, endpoint: ApiEndpoint, address: str) -> None:
     found = endpoint.call("GET", "/version", allowed=403)
     version = found.get("gitVersion") if isinstance(found, dict) else None
     report.result.server = {"address": address, "version": version or "unknown"}

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from math import inf
 
-from kube.apimachinery.config_files import FieldError, suggest_name
+from kube.apimachinery.config_files import ConfigFieldError, suggest_name
 from kube.bench import rows
 from kube.bench.definition import Expectation
 from kube.bench.reporting.results import EARLIER_ROW_NAMES, Threshold
@@ -32,12 +32,12 @@ def resolve_expectation(given: Expectation, units: Units, *, checks_direction: b
     """Raises FieldError, or ValueError if no single field is wrong."""
     steps = [each for each in units if each]
     if given.step and given.step not in steps:
-        raise FieldError("step", f"there is no such step: {suggest_name(given.step, steps, 'steps')}")
+        raise ConfigFieldError("step", f"there is no such step: {suggest_name(given.step, steps, 'steps')}")
     chosen = [given.step] if given.step else list(units)
     matches = [(step, *found) for step in chosen if (found := _find_row(given.row, units[step]))]
     if not matches:
         known = list(dict.fromkeys(row for step in chosen for row in units[step]))
-        raise FieldError("row", f"there is no such row: {suggest_name(given.row, known, 'rows')}")
+        raise ConfigFieldError("row", f"there is no such row: {suggest_name(given.row, known, 'rows')}")
     is_minimum = given.min is not None
     for step, row, unit in matches:
         if checks_direction and unit in ("1/s", "ms") and is_minimum != (unit == "1/s"):
@@ -45,7 +45,7 @@ def resolve_expectation(given: Expectation, units: Units, *, checks_direction: b
         try:
             limit = _parse_limit(given.min if is_minimum else given.max, unit)
         except ValueError as error:
-            raise FieldError("min" if is_minimum else "max", str(error)) from None
+            raise ConfigFieldError("min" if is_minimum else "max", str(error)) from None
         name = rows.name_row(step, row, is_only_step=len(steps) == 1) if step else row
         yield Threshold(name, limit, is_minimum)
 

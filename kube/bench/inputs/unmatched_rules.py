@@ -10,7 +10,7 @@ from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.pod_rules import PodRule
 
 
-class UnmatchedRules:
+class UnmatchedWorkloadRules:
     def __init__(self, script: ClusterScript) -> None:
         self.rules: dict[str, PodRule | ImageScript] = {
             f"{field}[{index}]": rule

@@ -19,8 +19,8 @@ from kube.bench.reporting.results import (
     GENERATOR_CHART,
     PERCENTILES,
     SERVER_CHART,
-    Result,
     Row,
+    RunResult,
 )
 from kube.bench.reporting.significance import estimate_paired, estimate_unpaired
 
@@ -58,11 +58,11 @@ COUNTER = "per object"
 """The unit of rows that a result leaves out if they are 0."""
 
 
-def read(path: Path) -> Result:
+def read(path: Path) -> RunResult:
     """Raises BenchmarkError."""
     try:
         data = require_limited_depth(text.decode_and_normalize_text(path.read_bytes()).encode())
-        return _correct_labels(msgspec.convert(json.loads(data), Result, strict=False))
+        return _correct_labels(msgspec.convert(json.loads(data), RunResult, strict=False))
     except OSError as error:
         raise BenchmarkError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:
@@ -72,7 +72,7 @@ def read(path: Path) -> Result:
     raise BenchmarkError(f"{path} is not a result of kube bench: {why}")
 
 
-def _correct_labels(result: Result) -> Result:
+def _correct_labels(result: RunResult) -> RunResult:
     """Releases up to 0.10.0 misnamed the units of memory and one chart."""
     units = {"KB": "KiB", "MB": "MiB"}
     for row in result.rows:
@@ -87,7 +87,7 @@ def _correct_labels(result: Result) -> Result:
     return result
 
 
-def _rename_operator_rows(result: Result) -> None:
+def _rename_operator_rows(result: RunResult) -> None:
     """Up to 0.11.0, `kube bench operator` had names, definitions and defaults of its own."""
     for row in result.rows:
         row.name = EARLIER_ROW_NAMES.get(row.name, row.name)
@@ -135,11 +135,11 @@ def is_detail(row: Row) -> bool:
     return row.is_detail or row.chart == GENERATOR_CHART
 
 
-def have_alternated(before: Result, after: Result) -> bool:
+def have_alternated(before: RunResult, after: RunResult) -> bool:
     return bool(after.alternation) and before.alternation == after.alternation
 
 
-def are_two_files(before: Result, after: Result) -> bool:
+def are_two_files(before: RunResult, after: RunResult) -> bool:
     keys = ("file", "workload")
     return have_alternated(before, after) and any(
         before.settings.get(key) != after.settings.get(key) for key in keys
@@ -150,7 +150,7 @@ def depends_on_wall_time(row: Row) -> bool:
     return row.unit not in AMOUNTS and "processor time" not in f"{row.name} {row.chart}".lower()
 
 
-def compare_rows(before: Result, after: Result) -> list[RowChange]:
+def compare_rows(before: RunResult, after: RunResult) -> list[RowChange]:
     """Compares the rows that both results have."""
     old, new = _rows_by_key(before, after), _rows_by_key(after, before)
     was_busy = busy.warning(before.machine) or busy.warning(after.machine)
@@ -177,7 +177,7 @@ def compare_rows(before: Result, after: Result) -> list[RowChange]:
     return changes
 
 
-def _rows_by_key(result: Result, other: Result) -> dict[tuple[str, str], Row]:
+def _rows_by_key(result: RunResult, other: RunResult) -> dict[tuple[str, str], Row]:
     """Returns the rows of ``result``, with zeros for the counters that only ``other`` has."""
     rows = {(row.name, row.unit): row for row in result.rows}
     counter = next((row for row in result.rows if row.unit == COUNTER), None)
@@ -190,7 +190,7 @@ def _rows_by_key(result: Result, other: Result) -> dict[tuple[str, str], Row]:
     return rows
 
 
-def _rows_only_in(result: Result, other: Result) -> list[str]:
+def _rows_only_in(result: RunResult, other: RunResult) -> list[str]:
     shared = _rows_by_key(other, result)
     return sorted(
         row.name
@@ -199,7 +199,7 @@ def _rows_only_in(result: Result, other: Result) -> list[str]:
     )
 
 
-def compare(before: Result, after: Result) -> Result:
+def compare(before: RunResult, after: RunResult) -> RunResult:
     """Returns a result with both sides of each row, and the changes as its summary. Raises BenchmarkError."""
     if before.benchmark != after.benchmark:
         raise BenchmarkError(
@@ -315,7 +315,7 @@ def _format_change(before: Row, after: Row, *, is_paired: bool) -> str:
     return f"{100 * median(changes):+.1f} %" if changes else ""
 
 
-def _alternating_command(before: Result, result: Result) -> str:
+def _alternating_command(before: RunResult, result: RunResult) -> str:
     if result.benchmark == "operator" or result.settings.get("command"):
         return f"kube bench {result.benchmark.partition('/')[0]} --baseline OLD ... -- NEW"
     if before.settings.get("workload") != result.settings.get("workload"):
@@ -327,7 +327,7 @@ def _alternating_command(before: Result, result: Result) -> str:
     return f"kube bench {result.benchmark} --against CHECKOUT"
 
 
-def find_regressions(before: Result, after: Result) -> tuple[list[str], list[str]]:
+def find_regressions(before: RunResult, after: RunResult) -> tuple[list[str], list[str]]:
     """Returns the names of the rows that are worse, and what has no verdict, with the reasons."""
     changes = compare_rows(before, after)
     unchecked = [f"{each.after.name} ({each.doubt})" for each in changes if each.doubt]
@@ -344,7 +344,7 @@ def _as_words(value: object) -> str:
     return repr(shlex.join(map(str, value))) if isinstance(value, list) else str(value)
 
 
-def _differences(before: Result, after: Result) -> dict[str, tuple[object, object]]:
+def _differences(before: RunResult, after: RunResult) -> dict[str, tuple[object, object]]:
     """Returns both values of each setting and fact of the machine in which the results differ."""
     old, new = before.settings | before.machine, after.settings | after.machine
     if have_alternated(before, after):  # the user chose the other differences
@@ -357,7 +357,7 @@ def _differences(before: Result, after: Result) -> dict[str, tuple[object, objec
     }
 
 
-def merged(results: list[Result]) -> Result:
+def merged(results: list[RunResult]) -> RunResult:
     """Returns one result whose samples are the medians of ``results``."""
     rows: dict[tuple[str, str], Row] = {}
     for row in (row for result in results for row in result.rows):

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from kube.bench.reporting.results import POD_HEALTH, Result, as_markdown, escape_markdown
+from kube.bench.reporting.results import POD_HEALTH, RunResult, as_markdown, escape_markdown
 
 MAIN_TIMES = ("request to pod ready", "copy ready", "copy gone")
 """A step's chart shows the first of these that it has."""
@@ -10,7 +10,7 @@ _WORDS = {"holds": "met", "fails": "failed", "noise": "within noise", "better": 
 _DETAILS = ("pod scheduled", "pod started", "pod ready", "server CPU", "generator CPU")
 
 
-def judge_run(result: Result) -> tuple[str, str]:
+def judge_run(result: RunResult) -> tuple[str, str]:
     """Returns the outcome as a CSS class, and the verdict."""
     if result.invalid:
         return (
@@ -33,12 +33,12 @@ def judge_run(result: Result) -> tuple[str, str]:
     return "holds" if {*outcomes, *changes} <= {"holds", "better", "noise"} else "unchecked", verdict
 
 
-def list_facts(result: Result) -> list[tuple[str, str]]:
+def list_facts(result: RunResult) -> list[tuple[str, str]]:
     facts = [(key, value) for key, value in result.facts.items() if key != "Limit"]
     return [*facts, *((f"Server {key}", value) for key, value in result.server.items())]
 
 
-def list_reasons(result: Result) -> list[str]:
+def list_reasons(result: RunResult) -> list[str]:
     """Returns the sentences behind the verdict, the bad news first."""
     checks = sorted(result.checks, key=lambda each: each.outcome == "holds")
     return [
@@ -48,7 +48,7 @@ def list_reasons(result: Result) -> list[str]:
     ]
 
 
-def list_sections(result: Result) -> dict[str, str]:
+def list_sections(result: RunResult) -> dict[str, str]:
     """Returns the prefix and the caption of each table. A single step's table has all rows."""
     if len(result.steps) == 1 or POD_HEALTH in result.steps:
         return result.steps
@@ -61,7 +61,7 @@ def list_sections(result: Result) -> dict[str, str]:
     return result.steps | {name: text for name, text in totals.items() if name not in result.steps}
 
 
-def build_step_table(result: Result, step: str) -> list[list[str]]:
+def build_step_table(result: RunResult, step: str) -> list[list[str]]:
     """Returns the step's main rows without empty columns, or nothing if it has no figures."""
     headings, *lines = result.table()
     body = []
@@ -75,7 +75,7 @@ def build_step_table(result: Result, step: str) -> list[list[str]]:
     return [list(line) for line in zip(*columns, strict=True)]
 
 
-def render_markdown(result: Result) -> str:
+def render_markdown(result: RunResult) -> str:
     if not result.steps:
         return as_markdown(result.summary)
     lines = [*list_reasons(result), *(f"{key}: {value}" for key, value in list_facts(result))]

@@ -7,7 +7,7 @@ from html import escape
 from math import log10
 
 from kube.bench.reporting import busy, overview, sweep_plot
-from kube.bench.reporting.results import PERCENTILES, RANKS, Result, Row, Timeline, figure
+from kube.bench.reporting.results import PERCENTILES, RANKS, Row, RunResult, Timeline, figure
 from kube.scenarios.reporting import charts
 from kube.scenarios.reporting.report_style import STYLE
 from kube.scenarios.result import Outage
@@ -40,7 +40,7 @@ svg .event { fill: var(--text) !important; }
 """
 
 
-def page(title: str, results: Sequence[Result]) -> str:
+def page(title: str, results: Sequence[RunResult]) -> str:
     return f"""<!doctype html>
 <html lang="en">
 <head>
@@ -57,7 +57,7 @@ def page(title: str, results: Sequence[Result]) -> str:
 """
 
 
-def plot(result: Result) -> str:
+def plot(result: RunResult) -> str:
     """Returns a search, a sweep, or else the first bar chart, as an SVG document. It is empty if there is neither."""
     width = charts.WIDTH
     if result.search:
@@ -79,7 +79,7 @@ def plot(result: Result) -> str:
     )
 
 
-def _section(result: Result) -> Iterator[str]:
+def _section(result: RunResult) -> Iterator[str]:
     if result.steps:
         yield from _run_section(result)
         return
@@ -104,7 +104,7 @@ def _section(result: Result) -> Iterator[str]:
     yield f"</section>{_settings(result)}"
 
 
-def _run_section(result: Result) -> Iterator[str]:
+def _run_section(result: RunResult) -> Iterator[str]:
     outcome, verdict = overview.judge_run(result)
     reasons = "".join(f"<p>{escape(line)}</p>" for line in overview.list_reasons(result))
     warnings = "".join(f'<p class="warning">{escape(line)}</p>' for line in busy.warning(result.machine))
@@ -138,11 +138,11 @@ def _run_section(result: Result) -> Iterator[str]:
     yield f"<details><summary>Method</summary><p>{_prose(result.description)}</p></details>{_settings(result)}"
 
 
-def _name_run(result: Result) -> str:
+def _name_run(result: RunResult) -> str:
     return "the trial at the limit" if result.search else "the last run"
 
 
-def _draw_timelines(result: Result, step: str) -> list[str]:
+def _draw_timelines(result: RunResult, step: str) -> list[str]:
     own = [each for each in result.timelines if each.step == step]
     return [
         _timeline(each, [other for other in own if other.unit == each.unit], _name_run(result))
@@ -150,7 +150,7 @@ def _draw_timelines(result: Result, step: str) -> list[str]:
     ]
 
 
-def _step_chart(result: Result, step: str) -> str:
+def _step_chart(result: RunResult, step: str) -> str:
     titles = [each for each in result.distributions if each.rpartition(": ")[0] == step]
     main = [f"{step}: {name}" for name in overview.MAIN_TIMES]
     title = next((each for each in (*main, *titles) if each in titles), None)
@@ -165,7 +165,7 @@ def _step_chart(result: Result, step: str) -> str:
     return f'<figure><h2>{escape(title)}</h2><svg viewBox="0 0 {charts.WIDTH} {height}" role="img">{drawn}</svg></figure>'
 
 
-def _settings(result: Result) -> str:
+def _settings(result: RunResult) -> str:
     facts = result.settings | result.machine | result.packages
     listed = "\n".join(f"{name}: {value}" for name, value in facts.items() if value is not None)
     return f"<details><summary>Options, machine and versions</summary><pre>{escape(listed)}</pre></details>"
@@ -184,7 +184,7 @@ def _cells(tag: str, cells: Sequence[str]) -> str:
     return f"<tr>{''.join(f'<{tag}>{escape(cell)}</{tag}>' for cell in cells)}</tr>"
 
 
-def _grouped(result: Result) -> dict[tuple[str, str], list[Row]]:
+def _grouped(result: RunResult) -> dict[tuple[str, str], list[Row]]:
     """Groups the rows by chart title and unit. A single bar would say no more than the table, and is left out."""
     groups: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in result.rows:

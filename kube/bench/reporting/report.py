@@ -6,13 +6,13 @@ from contextlib import suppress
 from typing import Any
 
 from kube.bench.reporting import busy
-from kube.bench.reporting.results import Result, Row, Timeline
+from kube.bench.reporting.results import Row, RunResult, Timeline
 
 
 class Report:
     """Collects the result of a benchmark, and shows its progress."""
 
-    def __init__(self, result: Result) -> None:
+    def __init__(self, result: RunResult) -> None:
         self.result = result
         self.meter = busy.Meter()
         self.orphan_seconds = 0.0

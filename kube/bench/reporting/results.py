@@ -83,7 +83,7 @@ class Sweep(Struct):
         return [f"{self.option}={value}" for value in self.values]
 
 
-class Trial(Struct):
+class RateTrial(Struct):
     """One rate that `--rate max` has tried."""
 
     rate: float
@@ -100,7 +100,7 @@ class Trial(Struct):
 
 class Search(Struct):
     threshold: "Threshold"
-    trials: list[Trial]
+    trials: list[RateTrial]
 
     def table(self) -> list[list[str]]:
         headings = ["rate (1/s)", "for (s)", "served (1/s)", f"{self.threshold.row} (ms)", "outcome"]
@@ -141,7 +141,7 @@ class Check(Struct):
     text: str
 
 
-class Result(Struct, kw_only=True):
+class RunResult(Struct, kw_only=True):
     benchmark: str
     description: str = ""
     settings: dict[str, Any] = {}
@@ -247,7 +247,7 @@ def as_text(table: list[list[str]]) -> str:
     )
 
 
-def as_csv(results: Sequence[Result]) -> str:
+def as_csv(results: Sequence[RunResult]) -> str:
     """Returns a line for each row. A sweep's option has a column of its own."""
     output = io.StringIO()
     writer = csv.writer(output, quoting=csv.QUOTE_NONNUMERIC, lineterminator="\n")

@@ -8,7 +8,7 @@ from html import escape
 from math import ceil, floor, log10
 
 from kube.bench.reporting.overview import MAIN_TIMES
-from kube.bench.reporting.results import Result, Row, Search, Sweep, figure
+from kube.bench.reporting.results import Row, RunResult, Search, Sweep, figure
 from kube.scenarios.reporting.charts import compute_numeric_axis_ticks
 
 _VERBS = ("create", "patch", "delete", "get")
@@ -30,7 +30,7 @@ WIDTH = _CELL_WIDTH * len(_COLUMNS)
 SEARCH_WIDTH = 560
 
 
-def draw_sweep(result: Result, sweep: Sweep) -> tuple[str, int]:
+def draw_sweep(result: RunResult, sweep: Sweep) -> tuple[str, int]:
     """Returns SVG shapes and their height."""
     rows = {row.name: row for row in result.rows}
     cells = []

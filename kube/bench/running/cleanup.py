@@ -16,7 +16,7 @@ RETRY_SECONDS = 1.0
 PROGRESS_SECONDS = 2.0
 
 
-class Cleanup:
+class RunCleanup:
     """On exit, deletes the run's namespace and its objects in ``collections``, and waits until they are gone."""
 
     def __init__(self, target: RunTarget, progress: Callable[[str], None] = lambda _: None) -> None:

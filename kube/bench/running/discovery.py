@@ -10,7 +10,7 @@ from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import CRD, RUN, Source, get_map
 
 
-class Resource(NamedTuple):
+class DiscoveredResource(NamedTuple):
     version: str
     plural: str
     is_namespaced: bool
@@ -29,7 +29,7 @@ class Discovery:
 
     def __init__(self, plan: Plan, target: RunTarget) -> None:
         self._target = target
-        self._served: dict[str, dict[str, Resource]] = {}
+        self._served: dict[str, dict[str, DiscoveredResource]] = {}
         self._crds = [each.spec for each in plan.all_sources if each.kind == CRD and each.is_singleton]
         self.resources = {each: self._find_resource(each) for each in plan.all_sources}
         for source, resource in self.resources.items():
@@ -37,17 +37,17 @@ class Discovery:
         self.existing = [each for each in plan.all_sources if each.is_singleton and self._exists(each)]
         """The objects that the run would create once, but that the cluster has already."""
 
-    def list_kinds(self, version: str) -> dict[str, Resource]:
+    def list_kinds(self, version: str) -> dict[str, DiscoveredResource]:
         if not self._served.get(version):
             served = self._target.endpoint.call("GET", _build_prefix(version), allowed=404)
             self._served[version] = {
-                each["kind"]: Resource(version, each["name"], each["namespaced"])
+                each["kind"]: DiscoveredResource(version, each["name"], each["namespaced"])
                 for each in get_map(served).get("resources") or ()
                 if "/" not in each["name"]
             }
         return self._served[version]
 
-    def _find_resource(self, source: Source) -> Resource:
+    def _find_resource(self, source: Source) -> DiscoveredResource:
         version = source.tree["apiVersion"].replace(RUN, self._target.run_id)
         if not re.fullmatch(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9-]+", version):
             raise source.error_at(("apiVersion",), f"{version} is not an apiVersion such as apps/v1")
@@ -60,7 +60,7 @@ class Discovery:
                 f"{spec.get('group')}/{get_map(each).get('name')}" for each in spec.get("versions") or ()
             ]
             if names.get("kind") == source.kind and source.tree["apiVersion"] in versions:
-                return Resource(version, names.get("plural", ""), spec.get("scope") != "Cluster")
+                return DiscoveredResource(version, names.get("plural", ""), spec.get("scope") != "Cluster")
         hint = "check the apiVersion, or add its CRD to the manifest or to --setup"
         if kinds:
             hint = suggest_name(source.kind, list(kinds), "kinds")

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.reporting.results import Check
 from kube.bench.running.observer import Tracked
@@ -21,7 +21,7 @@ OVERWRITTEN = "another client has changed a written value"
 
 
 def check_durability(
-    endpoint: Endpoint, objects: Iterable[Tracked], deleted: Iterable[str]
+    endpoint: ApiEndpoint, objects: Iterable[Tracked], deleted: Iterable[str]
 ) -> tuple[Check, set[int]]:
     """Also returns the versions of the lost writes, for which no watch is to blame.
 

@@ -8,9 +8,9 @@ from functools import partial
 from math import inf
 
 from kube.bench.definition import Fault, Step
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.load import Generator
-from kube.bench.http.streams import Call, Pool
+from kube.bench.http.streams import CallPool, TimedCall
 from kube.bench.reporting.results import Check, Failure
 from kube.bench.rows import Measurement
 from kube.scenarios.inputs.values import Seconds
@@ -22,8 +22,10 @@ GIVE_UP_SECONDS = 5.0
 class Failover:
     """Sends a step's faults in order. ``admin`` needs no role, because the store may be unable to serve one."""
 
-    def __init__(self, generator: Generator, admin: Endpoint, step: Step, measurement: Measurement) -> None:
-        self.pool = Pool(generator, admin, 1)
+    def __init__(
+        self, generator: Generator, admin: ApiEndpoint, step: Step, measurement: Measurement
+    ) -> None:
+        self.pool = CallPool(generator, admin, 1)
         self._generator = generator
         self._admin = admin
         self._measurement = measurement
@@ -57,7 +59,7 @@ class Failover:
             members = (str(member) for member, (role, _) in self._stopped.items() if role == fault.start)
             route = f"start-member?member={next(members, 'all')}"
         request = self._admin.request("POST", f"/testbench/{route}")
-        self.pool.send(Call(request, now, array("d"), partial(self._record_fault, fault)))
+        self.pool.send(TimedCall(request, now, array("d"), partial(self._record_fault, fault)))
         return inf
 
     def restart_members(self) -> None:

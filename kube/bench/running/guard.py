@@ -14,12 +14,12 @@ from kube.bench.inputs.host_names import find_service_names
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, CRD, RUN, Source, Tree, find_values, get_map, get_storage_class
 from kube.bench.inputs.templates import Copier
-from kube.bench.running.discovery import Discovery, Resource
+from kube.bench.running.discovery import DiscoveredResource, Discovery
 
 Harms = Iterator[tuple[str, Harm]]
 _SHARED_NAME = "has a name by which others can use it, and the cleanup would remove it"
 _NEW_API = Harm("cluster", "adds an API for everyone, and the cleanup would delete all objects of that kind")
-_SERVICES = Resource("v1", "services", True)
+_SERVICES = DiscoveredResource("v1", "services", True)
 _SHARED_SERVICES = {("kubernetes", "default"), ("kube-dns", "kube-system")}
 
 

@@ -5,21 +5,21 @@ from collections.abc import Iterable, Iterator
 from urllib.parse import quote
 
 from kube.api.resources import build_builtin_resource_table
-from kube.bench.http.connection import Endpoint, RefusedError
+from kube.bench.http.connection import ApiEndpoint, RefusedError
 from kube.bench.http.target import NAMESPACES, RUN_LABEL
 from kube.bench.inputs.sources import Tree
-from kube.bench.running.discovery import Resource
+from kube.bench.running.discovery import DiscoveredResource
 
 
 def describe_leftovers(
-    endpoint: Endpoint, namespace: str | None, used: Iterable[Resource], kubectl: str
+    endpoint: ApiEndpoint, namespace: str | None, used: Iterable[DiscoveredResource], kubectl: str
 ) -> Iterator[str]:
     """Yields a sentence for each run. Searches the built-in resources, and those in ``used``.
 
     ``namespace`` is the one that this run shares with others, and ``kubectl`` the start of each command.
     """
     builtin = [
-        Resource(each.api_version, each.plural, each.namespaced)
+        DiscoveredResource(each.api_version, each.plural, each.namespaced)
         for each in build_builtin_resource_table().list_storage_version_resources()
         if each.kind != "Event"
     ]
@@ -45,7 +45,7 @@ def describe_leftovers(
         )
 
 
-def _list_labeled(endpoint: Endpoint, path: str) -> list[Tree]:
+def _list_labeled(endpoint: ApiEndpoint, path: str) -> list[Tree]:
     """Returns the metadata of the objects of any run, as far as the user may list them."""
     try:
         listed = endpoint.call("GET", f"{path}?labelSelector={quote(RUN_LABEL)}")

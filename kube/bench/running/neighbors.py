@@ -8,22 +8,22 @@ import msgspec
 
 from kube.apimachinery.labels import matches_without_validation
 from kube.apimachinery.meta.v1 import LabelSelector
-from kube.bench.http.connection import Endpoint
+from kube.bench.http.connection import ApiEndpoint
 from kube.bench.inputs.effects import Harm
 from kube.bench.inputs.sources import Tree, find_values, get_map
-from kube.bench.running.discovery import Resource
+from kube.bench.running.discovery import DiscoveredResource
 
-_PODS = Resource("v1", "pods", True)
-_POLICIES = Resource("networking.k8s.io/v1", "networkpolicies", True)
-_CLASSES = Resource("scheduling.k8s.io/v1", "priorityclasses", False)
+_PODS = DiscoveredResource("v1", "pods", True)
+_POLICIES = DiscoveredResource("networking.k8s.io/v1", "networkpolicies", True)
+_CLASSES = DiscoveredResource("scheduling.k8s.io/v1", "priorityclasses", False)
 _WITH_SELECTOR = (
-    *(Resource("v1", plural, True) for plural in ("services", "replicationcontrollers")),
+    *(DiscoveredResource("v1", plural, True) for plural in ("services", "replicationcontrollers")),
     *(
-        Resource("apps/v1", plural, True)
+        DiscoveredResource("apps/v1", plural, True)
         for plural in ("deployments", "replicasets", "daemonsets", "statefulsets")
     ),
-    Resource("batch/v1", "jobs", True),
-    Resource("policy/v1", "poddisruptionbudgets", True),
+    DiscoveredResource("batch/v1", "jobs", True),
+    DiscoveredResource("policy/v1", "poddisruptionbudgets", True),
 )
 
 
@@ -39,10 +39,10 @@ class _Selector:
 class Neighbors:
     """``namespace`` is the one that the run shares with others, if any."""
 
-    def __init__(self, endpoint: Endpoint, namespace: str | None) -> None:
+    def __init__(self, endpoint: ApiEndpoint, namespace: str | None) -> None:
         self._endpoint = endpoint
         self._namespace = namespace
-        self._forbidden: list[Resource] = []
+        self._forbidden: list[DiscoveredResource] = []
         self._selectors: dict[bytes, _Selector] = {}
         self._priorities: dict[int, str] = {}
         """An example of the pods that have each priority, or can get it during the run."""
@@ -140,12 +140,12 @@ class Neighbors:
         key = [selector.effect, selector.pods, selector.namespaces, selector.namespace_selector]
         self._selectors.setdefault(msgspec.json.encode(key), selector)
 
-    def _list_everywhere(self, resource: Resource) -> Iterator[Tree]:
+    def _list_everywhere(self, resource: DiscoveredResource) -> Iterator[Tree]:
         yield from self._list(resource)
         if resource in self._forbidden and self._namespace:
             yield from self._list(resource, self._namespace)
 
-    def _list(self, resource: Resource, namespace: str = "") -> Iterator[Tree]:
+    def _list(self, resource: DiscoveredResource, namespace: str = "") -> Iterator[Tree]:
         token = ""
         while True:
             path = f"{resource.build_path(namespace)}?limit=500&continue={quote(token, safe='')}"

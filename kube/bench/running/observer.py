@@ -11,10 +11,10 @@ import msgspec
 from kube.api import readiness
 from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.load import Generator
-from kube.bench.http.streams import Event, Object, Pool, Watch
+from kube.bench.http.streams import CallPool, Object, StreamEvent, TimedWatch
 from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.rows import Measurement
-from kube.bench.running.operations import Operation
+from kube.bench.running.operations import CopyOperation
 from kube.bench.running.owners import OwnerResolver
 from kube.bench.running.pods import READY, Key, Pod, PodTracker
 from kube.bench.running.preparation import Preparation, Template
@@ -32,7 +32,7 @@ class Tracked:
     copy: int
     version: int = 0
     is_ready: bool = False
-    operation: Operation | None = None
+    operation: CopyOperation | None = None
     sent: float = 0.0
     version_when_sent: int = 0
     awaited: int | None = None
@@ -91,7 +91,7 @@ class Observer:
         self.has_seen_stale_status = False
         self.ignored_copies: set[str] = set()
         """The labels of copies whose workload is not watched."""
-        self._unresolved: dict[Key, list[tuple[Event[Pod], float]]] = {}
+        self._unresolved: dict[Key, list[tuple[StreamEvent[Pod], float]]] = {}
         """The events of the pods whose owners are being read."""
         watched = [
             each.query
@@ -103,7 +103,7 @@ class Observer:
         if watched:
             watched.append(prepared.pod_query)
         self.owners = OwnerResolver(
-            Pool(
+            CallPool(
                 generator,
                 prepared.target.endpoint,
                 OWNER_CONNECTIONS if watched else 0,
@@ -112,10 +112,10 @@ class Observer:
             prepared,
         )
         self.objects: dict[str, dict[Key, Tracked]] = {query: {} for query in watched}
-        self.watches: dict[str, Watch] = {}
+        self.watches: dict[str, TimedWatch] = {}
         for query, objects in self.objects.items():
             if query == prepared.pod_query:
-                opened = self.open_watches(query, 1, form=Event[Pod], on_event=self._handle_pod_event)
+                opened = self.open_watches(query, 1, form=StreamEvent[Pod], on_event=self._handle_pod_event)
             else:
                 opened = self.open_watches(query, 1, on_event=partial(self._handle_event, objects))
             [self.watches[query]] = opened
@@ -124,15 +124,15 @@ class Observer:
     def is_settled(self) -> bool:
         return self.pods.is_settled and not self._unresolved
 
-    def open_watches(self, query: str, count: int, **options: Any) -> list[Watch]:
+    def open_watches(self, query: str, count: int, **options: Any) -> list[TimedWatch]:
         endpoint = self._prepared.target.endpoint
         version = int(endpoint.call("GET", f"{query}limit=1")["metadata"]["resourceVersion"])
-        watches = [Watch(self._generator, endpoint, query, version, **options) for _ in range(count)]
+        watches = [TimedWatch(self._generator, endpoint, query, version, **options) for _ in range(count)]
         for watch in watches:
             watch.dispatch()
         return watches
 
-    def expect(self, operation: Operation, template: Template, now: float) -> Tracked | None:
+    def expect(self, operation: CopyOperation, template: Template, now: float) -> Tracked | None:
         """Makes the operation wait for an object that it is about to write."""
         objects = self.objects[template.query]
         key = template.key_of(operation.copy)
@@ -149,7 +149,7 @@ class Observer:
         operation.outstanding += 1
         return tracked
 
-    def _handle_pod_event(self, event: Event[Pod], line: bytes, now: float) -> None:
+    def _handle_pod_event(self, event: StreamEvent[Pod], line: bytes, now: float) -> None:
         self.measurement.has_seen_pods = True
         metadata = event.object.metadata
         target = self._prepared.target
@@ -176,7 +176,11 @@ class Observer:
             self.pods.update(event.object, now, self.measurement, is_gone=event.type == "DELETED")
 
     def _handle_event(
-        self, objects: dict[Key, Tracked], event: Event[Object] | Event[Pod], line: bytes, now: float
+        self,
+        objects: dict[Key, Tracked],
+        event: StreamEvent[Object] | StreamEvent[Pod],
+        line: bytes,
+        now: float,
     ) -> None:
         obj = event.object
         key = obj.metadata.namespace, obj.metadata.name
@@ -231,7 +235,7 @@ class Observer:
                     return NotReadyError(why, namespace, f"{source.kind}/{name}" if source.has_pods else "")
         return stuck or NotReadyError("a watcher or a reader is still waiting for the server")
 
-    def _explain_object(self, tracked: Tracked, operation: Operation, who: str) -> str:
+    def _explain_object(self, tracked: Tracked, operation: CopyOperation, who: str) -> str:
         found = self._prepared.target.endpoint.call(
             "GET", tracked.template.path_of(operation.copy), allowed=404
         )

@@ -5,14 +5,14 @@ from kube.bench.rows import COPY_GONE, COPY_READY, Measurement
 
 
 @dataclass(slots=True)
-class Operation:
+class CopyOperation:
     """The requests of one verb for one copy. It ends when nothing is ``outstanding``."""
 
     verb: str
     copy: int
     due: float
     measurement: Measurement
-    on_end: Callable[["Operation", float], None]
+    on_end: Callable[["CopyOperation", float], None]
     outstanding: int = 1
     stage: int = 0
     """How far a deletion has come."""

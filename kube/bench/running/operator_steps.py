@@ -18,7 +18,7 @@ from kube.bench.processes import HAS_PROC
 from kube.bench.reporting.results import Check
 from kube.bench.rows import COPY_READY, Costs, Measurement
 from kube.bench.running.operator_process import OperatorProcess
-from kube.bench.running.request_counts import AuditLog, Request
+from kube.bench.running.request_counts import AuditedRequest, AuditLog
 from kube.bench.running.runner import Run
 
 ENDLESS_CHANGES = 10
@@ -35,7 +35,7 @@ class OperatorSteps:
         self._log = log
         self._plan = run.prepared.plan
         self._changes = run.observer.changes
-        self._requests: list[Request] = []
+        self._requests: list[AuditedRequest] = []
         """Those of the current step."""
         self._writes = 0
         self._version_at_start = 0
@@ -193,7 +193,7 @@ class OperatorSteps:
             return Check("fails", f"the operator rewrites its objects when it starts: it {found}")
         return Check("holds", f"at its start, the operator {found}")
 
-    def _count_changed(self, writes: list[Request]) -> int:
+    def _count_changed(self, writes: list[AuditedRequest]) -> int:
         """Returns how many of the objects existed before the restart, and have a new version."""
         targets = {(each.collection, each.namespace, each.name) for each in writes}
         targets -= {(each.collection, each.namespace, each.name) for each in writes if each.status == 201}
@@ -268,7 +268,7 @@ class OperatorSteps:
         return self._run.wait_until(is_met, seconds)
 
 
-def _count_requests(requests: list[Request]) -> Counter[str]:
+def _count_requests(requests: list[AuditedRequest]) -> Counter[str]:
     counts = Counter(f"{each.verb} {each.resource}" for each in requests)
     counts["all"] = len(requests)
     counts["writes"] = sum(each.is_write for each in requests)

@@ -7,8 +7,8 @@ from functools import partial
 
 import msgspec
 
-from kube.bench.http.streams import Call, Pool
-from kube.bench.running.pods import Metadata, Owned, Owner
+from kube.bench.http.streams import CallPool, TimedCall
+from kube.bench.running.pods import ObservedPodMetadata, Owned, Owner
 from kube.bench.running.preparation import Preparation
 
 MOST_OWNERS = 8
@@ -19,14 +19,14 @@ Callback = Callable[[str], None]
 class OwnerResolver:
     """An operator's pods lack the run's labels. Their owners are read without blocking the load generator."""
 
-    def __init__(self, pool: Pool, prepared: Preparation) -> None:
+    def __init__(self, pool: CallPool, prepared: Preparation) -> None:
         self.pool = pool
         self.copies: dict[str, str] = {}
         """The number of the copy by an object's UID, or an empty string if it belongs to none."""
         self._prepared = prepared
-        self._queue: deque[Call] = deque()
+        self._queue: deque[TimedCall] = deque()
 
-    def resolve(self, metadata: Metadata, on_found: Callback, depth: int = 0) -> None:
+    def resolve(self, metadata: ObservedPodMetadata, on_found: Callback, depth: int = 0) -> None:
         """Calls ``on_found``, now or later, with the copy's number or an empty string."""
         run_id = self._prepared.target.run_id
         owner = max(metadata.owner_references, key=lambda each: each.controller, default=None)
@@ -42,7 +42,7 @@ class OwnerResolver:
             path = f"{resource.build_path(metadata.namespace)}/{owner.name}"
             request = self._prepared.target.endpoint.request("GET", path)
             on_response = partial(self._handle_owner, owner, on_found, depth)
-            self._queue.append(Call(request, 0, array("d"), on_response, allowed=(403, 404)))
+            self._queue.append(TimedCall(request, 0, array("d"), on_response, allowed=(403, 404)))
             self._send_queued()
         else:
             on_found("")

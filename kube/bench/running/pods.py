@@ -12,7 +12,7 @@ from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.inputs.sources import COPY_LABEL, PERIODIC_LABEL
 from kube.bench.rows import POD_TIMES, REQUEST_TO_READY, Measurement, PodHealth
-from kube.bench.running.operations import Operation
+from kube.bench.running.operations import CopyOperation
 
 PHASES = ("unscheduled", "scheduled", "started", "ready", "terminating")
 UNSCHEDULED, SCHEDULED, STARTED, READY, TERMINATING = range(len(PHASES))
@@ -38,7 +38,7 @@ class Owner(_Part, frozen=True):
     controller: bool = False
 
 
-class Metadata(_Part, frozen=True):
+class ObservedPodMetadata(_Part, frozen=True):
     name: str = ""
     namespace: str = ""
     uid: str = ""
@@ -54,7 +54,7 @@ class Metadata(_Part, frozen=True):
 
 
 class Owned(_Part, frozen=True):
-    metadata: Metadata = Metadata()
+    metadata: ObservedPodMetadata = ObservedPodMetadata()
 
 
 class Condition(_Part, frozen=True):
@@ -69,39 +69,39 @@ class Termination(_Part, frozen=True):
     reason: str = ""
 
 
-class ContainerState(_Part, frozen=True):
+class ObservedContainerState(_Part, frozen=True):
     terminated: Termination | None = None
     waiting: Condition | None = None
 
 
-class ContainerStatus(_Part, frozen=True):
-    state: ContainerState = ContainerState()
+class ObservedContainerStatus(_Part, frozen=True):
+    state: ObservedContainerState = ObservedContainerState()
     restart_count: int = 0
 
 
-class PodStatus(_Part, frozen=True):
+class ObservedPodStatus(_Part, frozen=True):
     phase: str = ""
     message: str = ""
     observed_generation: int = 0
     conditions: tuple[Condition, ...] = ()
-    init_container_statuses: tuple[ContainerStatus, ...] = ()
-    container_statuses: tuple[ContainerStatus, ...] = ()
+    init_container_statuses: tuple[ObservedContainerStatus, ...] = ()
+    container_statuses: tuple[ObservedContainerStatus, ...] = ()
 
 
-class Container(_Part, frozen=True):
+class ObservedContainer(_Part, frozen=True):
     image: str = ""
 
 
 class PodSpec(_Part, frozen=True):
-    containers: tuple[Container, ...] = ()
+    containers: tuple[ObservedContainer, ...] = ()
     node_name: str = ""
     restart_policy: str = "Always"
 
 
 class Pod(_Part, frozen=True):
-    metadata: Metadata
+    metadata: ObservedPodMetadata
     spec: PodSpec
-    status: PodStatus = PodStatus()
+    status: ObservedPodStatus = ObservedPodStatus()
     kind: str = "Pod"
 
     @property
@@ -114,7 +114,7 @@ class Pod(_Part, frozen=True):
         return SCHEDULED if self.spec.node_name else UNSCHEDULED
 
     @property
-    def container_statuses(self) -> tuple[ContainerStatus, ...]:
+    def container_statuses(self) -> tuple[ObservedContainerStatus, ...]:
         return self.status.init_container_statuses + self.status.container_statuses
 
     @property
@@ -154,7 +154,7 @@ class PodList(_Part, frozen=True):
 class _Record:
     created: float
     copy: str
-    cause: Operation | None
+    cause: CopyOperation | None
     phase: int = UNSCHEDULED
     obstacle: str = ""
     restarts: int = 0
@@ -172,7 +172,7 @@ class PodTracker:
         self.records: dict[Key, _Record] = {}
         self.by_phase = [0] * len(PHASES)
         self._by_copy: Counter[str] = Counter()
-        self._operations: dict[str, Operation] = {}
+        self._operations: dict[str, CopyOperation] = {}
         """The latest write of each copy in this step."""
         self._deleted_with_pods: set[str] = set()
         self.health = PodHealth()
@@ -192,7 +192,7 @@ class PodTracker:
         for record in self.records.values():
             record.was_disrupted = True
 
-    def start_operation(self, operation: Operation) -> None:
+    def start_operation(self, operation: CopyOperation) -> None:
         copy = str(operation.copy)
         self._operations[copy] = operation
         if operation.verb == "delete" and copy in self._by_copy:

@@ -18,13 +18,13 @@ from kube.bench.inputs.effects import ADMISSION_KINDS
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import ARRIVAL, COPY, CRD, RUN, Source, Tree, count_kinds
 from kube.bench.inputs.templates import Copier
-from kube.bench.running.cleanup import Cleanup
-from kube.bench.running.discovery import Discovery, Resource
+from kube.bench.running.cleanup import RunCleanup
+from kube.bench.running.discovery import DiscoveredResource, Discovery
 
 POLL_SECONDS = 0.05
 NEW_CRD_SECONDS = 5.0
 """Kubernetes delays each create by two seconds while a CRD is new, which lasts up to this long."""
-_PODS = Resource("v1", "pods", True)
+_PODS = DiscoveredResource("v1", "pods", True)
 _PATCH_TYPES = {
     "merge": MERGE_PATCH,
     "apply": APPLY_PATCH,
@@ -55,7 +55,7 @@ class Template:
 
 
 @dataclass(frozen=True)
-class Patch:
+class PreparedPatch:
     suffix: str
     """What follows the object's name in the URL."""
     body: str
@@ -70,7 +70,7 @@ class Preparation:
         plan: Plan,
         target: RunTarget,
         discovery: Discovery,
-        cleanup: Cleanup,
+        cleanup: RunCleanup,
         *,
         has_namespace: bool = False,
         check: Callable[[], None] = lambda: None,
@@ -114,9 +114,9 @@ class Preparation:
         last = [each for each in templates if each.source.builtin_kind == "Namespace"]
         return [stage for stage in (first, second, last) if stage]
 
-    def build_patch(self, step: Step) -> Patch:
+    def build_patch(self, step: Step) -> PreparedPatch:
         if step.scale:
-            return Patch("/scale", self._encode({"spec": {"replicas": step.replicas}}), MERGE_PATCH)
+            return PreparedPatch("/scale", self._encode({"spec": {"replicas": step.replicas}}), MERGE_PATCH)
         template = self.find_template(step)
         suffix = f"/{step.subresource}" if step.subresource else ""
         body = self._copiers[step.workload].rewrite_hosts(step.body)
@@ -124,7 +124,7 @@ class Preparation:
             suffix += "?fieldManager=kube-bench-apply&force=true"
             body = apply_merge_patch(json.loads(template.body), body)
         usual = "merge" if template.source.is_custom else "strategic"
-        return Patch(suffix, self._encode(body), _PATCH_TYPES[step.type or usual])
+        return PreparedPatch(suffix, self._encode(body), _PATCH_TYPES[step.type or usual])
 
     def _encode(self, tree: Tree) -> str:
         return self._fill(json.dumps(tree, separators=(",", ":")))
@@ -132,7 +132,7 @@ class Preparation:
     def _fill(self, text: str) -> str:
         return text.replace(RUN, self.target.run_id)
 
-    def _build_query(self, resource: Resource) -> str:
+    def _build_query(self, resource: DiscoveredResource) -> str:
         path = resource.build_path("" if self._spans_namespaces else self.target.namespace)
         if self.plan.keeps_sample:  # the operator may replace the labels of a copy
             return f"{path}?"
@@ -159,7 +159,7 @@ class Preparation:
             if any(each.pod for each in created):
                 resources.add(_PODS)
             if any(each.list_pvcs() for each in created):  # those of a StatefulSet outlast it
-                resources.add(Resource("v1", "persistentvolumeclaims", True))
+                resources.add(DiscoveredResource("v1", "persistentvolumeclaims", True))
         paths = {each.build_path(self.target.namespace) for each in resources}
         for path in sorted(paths):
             self.target.endpoint.call("GET", f"{path}?limit=1", allowed=404)

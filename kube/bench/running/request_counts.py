@@ -4,14 +4,14 @@ import json
 from pathlib import Path
 from typing import NamedTuple
 
-from kube.bench.running.discovery import Resource
+from kube.bench.running.discovery import DiscoveredResource
 
 USER = "bench:operator"
 _NO_WRITES = ("leases", "kopfpeerings", "accessreviews", "tokenreviews")
 """The endings of the resources for heartbeats, and for questions that are sent with the verb create."""
 
 
-class Request(NamedTuple):
+class AuditedRequest(NamedTuple):
     verb: str
     resource: str
     """It includes a subresource, as in ``pods/status``."""
@@ -27,7 +27,7 @@ class Request(NamedTuple):
     @property
     def collection(self) -> str:
         """The path that lists the resource in all namespaces."""
-        return Resource(self.api_version, self.resource.partition("/")[0], False).build_path()
+        return DiscoveredResource(self.api_version, self.resource.partition("/")[0], False).build_path()
 
 
 class AuditLog:
@@ -46,7 +46,7 @@ class AuditLog:
         ]
         self._streams: set[str] = set()
 
-    def read_new_requests(self) -> list[Request]:
+    def read_new_requests(self) -> list[AuditedRequest]:
         requests = []
         with self._log.open("rb") as log:
             log.seek(self._offset)
@@ -59,7 +59,7 @@ class AuditLog:
                 if event["stage"] == "ResponseStarted":  # a watch is logged again when it ends
                     self._streams.add(event["auditID"])
                 requests.append(
-                    Request(
+                    AuditedRequest(
                         event["verb"],
                         f"{target.get('resource')}/{target.get('subresource', '')}".rstrip("/"),
                         target.get("namespace", ""),

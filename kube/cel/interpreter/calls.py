@@ -15,11 +15,11 @@ from kube.cel.interpreter.steps import (
 )
 from kube.cel.patterns import compile_pattern, regex_match_cost
 from kube.cel.standard import traversal_cost
-from kube.cel.syntax.tree import Call, Node
+from kube.cel.syntax.tree import FunctionCall, Node
 from kube.cel.values import ComparedPairsTracker, Uint, cel_size, equal
 
 
-def plan_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
+def plan_call(node: FunctionCall, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans a call. `steps` evaluate the arguments, receiver first. Raises EvaluationError if constant
     folding fails.
     """
@@ -27,7 +27,9 @@ def plan_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) 
     return (special and special(node, steps)) or _plan_generic_call(node, arguments, steps)
 
 
-def _plan_generic_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
+def _plan_generic_call(
+    node: FunctionCall, arguments: list[Node], steps: list[CompiledEvalStep]
+) -> CompiledEvalStep:
     call, cost = build_dispatcher(node.function, node.overloads, [argument.type for argument in arguments])
     if node.function in _CONVERSIONS and steps[0].is_constant:
         return build_constant_evaluator(call(steps[0].constant))
@@ -68,7 +70,7 @@ def _build_call_with_cost_tracking(
     return run
 
 
-def _plan_in_constant_list(_: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
+def _plan_in_constant_list(_: FunctionCall, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
     """Plans `x in [1, 2]`, where the list is constant. The search has no CEL cost, and uses a Python set if
     possible.
     """
@@ -102,7 +104,7 @@ match: `1.0 in [1]` is true, so `int` includes `float`.
 """
 
 
-def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
+def _plan_regex_matches_call(node: FunctionCall, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans `matches`. A literal pattern is compiled only once."""
     subject, pattern = steps
     known = compile_pattern(pattern.constant) if type(pattern.constant) is str else None
@@ -125,7 +127,7 @@ def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> Compi
     return CompiledEvalStep(run, subject.cost + pattern.cost)
 
 
-def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
+def _plan_equality(node: FunctionCall, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans `==` or `!=`, with a fast path for strings and integers."""
     left, right = (step.run for step in steps)
     expected = node.function == "_==_"
@@ -150,7 +152,9 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
     return CompiledEvalStep(run, sum(step.cost for step in steps))
 
 
-def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
+def _plan_list_or_dynamic_addition(
+    node: FunctionCall, steps: list[CompiledEvalStep]
+) -> CompiledEvalStep | None:
     """Plans `+` for operands that are lists or have type `dyn`."""
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
@@ -167,7 +171,7 @@ def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) ->
     return CompiledEvalStep(run, sum(step.cost for step in steps) + 1)
 
 
-def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
+def _plan_regex_find(node: FunctionCall, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
     """Compiles a call to CEL's `find` or `findAll`. A literal pattern is compiled in advance, and the result
     keeps a reference to it so that it stays in the pattern cache.
     """
@@ -179,7 +183,7 @@ def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalS
 
 
 _SPECIAL_CALL_PLANNERS: Final[
-    dict[str, Callable[[Call, list[CompiledEvalStep]], CompiledEvalStep | None]]
+    dict[str, Callable[[FunctionCall, list[CompiledEvalStep]], CompiledEvalStep | None]]
 ] = {
     "_==_": _plan_equality,
     "_!=_": _plan_equality,

@@ -71,9 +71,9 @@ class EvaluationPlanner:
             return self.names[node.name.removeprefix(".")]
         if isinstance(node, syntax.Select):
             return self.names.get(syntax.qualified_name(node)) or self.plan_select(node)
-        if isinstance(node, syntax.Call) and node.function in _INDEX_OPERATORS:
+        if isinstance(node, syntax.FunctionCall) and node.function in _INDEX_OPERATORS:
             return self.plan_index(node)
-        if isinstance(node, syntax.Call) and node.function == "_?_:_":
+        if isinstance(node, syntax.FunctionCall) and node.function == "_?_:_":
             return self.plan_conditional(node)
         return None
 
@@ -92,7 +92,7 @@ class EvaluationPlanner:
             access.build_field_access(step.run, key, is_object=is_object), step.cost + 1, raw=step.raw
         )
 
-    def plan_index(self, node: syntax.Call) -> CompiledEvalStep:
+    def plan_index(self, node: syntax.FunctionCall) -> CompiledEvalStep:
         target, position = node.arguments
         declared = _unwrap_optional_type(target.type)
         if node.function == "_?._" and declared.kind is Kind.OBJECT and isinstance(position, syntax.Literal):
@@ -109,7 +109,7 @@ class EvaluationPlanner:
             )
         return CompiledEvalStep(access.build_index_access(step.run, key.run), step.cost + key.cost + 1)
 
-    def plan_conditional(self, node: syntax.Call) -> CompiledEvalStep:
+    def plan_conditional(self, node: syntax.FunctionCall) -> CompiledEvalStep:
         condition, if_true, if_false = node.arguments
         decided = self.plan_node(condition)
         then = self.compile_operand(if_true).with_json_to_cel_conversion(if_true.type)
@@ -153,7 +153,7 @@ class EvaluationPlanner:
             lambda frame: _evaluate_map_literal(frame, entries), 40 + sum(step.cost for step in steps)
         )
 
-    def plan_logical_operator(self, node: syntax.Call) -> CompiledEvalStep:
+    def plan_logical_operator(self, node: syntax.FunctionCall) -> CompiledEvalStep:
         """Plans `&&` or `||`. An error in one operand is ignored if another operand decides the result."""
         decisive = node.function == "_||_"
         steps = list(map(self.plan_node, node.arguments))  # a comprehension would take a stack frame
@@ -182,7 +182,7 @@ class EvaluationPlanner:
 
         return CompiledEvalStep(run, steps[0].cost)
 
-    def plan_call_node(self, node: syntax.Call) -> CompiledEvalStep:
+    def plan_call_node(self, node: syntax.FunctionCall) -> CompiledEvalStep:
         if node.function in ("_&&_", "_||_"):
             return self.plan_logical_operator(node)
         if node.function in ("or", "orValue"):
@@ -191,7 +191,7 @@ class EvaluationPlanner:
         steps = [self.plan_node(argument) for argument in arguments]
         return plan_call(node, arguments, steps)
 
-    def plan_optional_or(self, node: syntax.Call) -> CompiledEvalStep:
+    def plan_optional_or(self, node: syntax.FunctionCall) -> CompiledEvalStep:
         """Plans `a.or(b)` or `a.orValue(b)`. The call itself costs nothing, and `b` is evaluated only if `a`
         is empty.
         """
@@ -214,10 +214,10 @@ def _is_conditional(node: syntax.Node) -> bool:
     while True:
         if isinstance(node, syntax.Select):
             node = node.operand
-        elif isinstance(node, syntax.Call) and node.function in _INDEX_OPERATORS:
+        elif isinstance(node, syntax.FunctionCall) and node.function in _INDEX_OPERATORS:
             node = node.arguments[0]
         else:
-            return isinstance(node, syntax.Call) and node.function == "_?_:_"
+            return isinstance(node, syntax.FunctionCall) and node.function == "_?_:_"
 
 
 def _unwrap_optional_type(declared: Type) -> Type:
@@ -274,7 +274,7 @@ def _evaluate_map_literal(frame: Frame, entries: list[tuple[Run, Run, bool]]) ->
 
 
 _PLANNERS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., CompiledEvalStep]]] = {
-    syntax.Call: EvaluationPlanner.plan_call_node,
+    syntax.FunctionCall: EvaluationPlanner.plan_call_node,
     syntax.Comprehension: plan_comprehension,
     syntax.ListLiteral: EvaluationPlanner.plan_list_literal,
     syntax.Literal: lambda _, node: build_constant_evaluator(node.value),

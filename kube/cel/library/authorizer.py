@@ -61,7 +61,7 @@ class _AuthorizationCheck:
     question: AuthorizationQuery = AuthorizationQuery()
 
 
-class Authorizer(_AuthorizationCheck):
+class AuthorizerValue(_AuthorizationCheck):
     __slots__ = ()
     cel_type: ClassVar[Type] = AUTHORIZER
 
@@ -81,22 +81,24 @@ class ResourceCheck(_AuthorizationCheck):
     cel_type: ClassVar[Type] = RESOURCE_CHECK
 
 
-def _build_path_check(authorizer: Authorizer, path: str) -> _NonResourcePathCheck:
+def _build_path_check(authorizer: AuthorizerValue, path: str) -> _NonResourcePathCheck:
     if not path.strip():
         raise EvaluationError("path must not be empty")
     return _NonResourcePathCheck(authorizer.decide, replace(authorizer.question, path=path))
 
 
-def _build_group_check(authorizer: Authorizer, group: str) -> _GroupCheck:
+def _build_group_check(authorizer: AuthorizerValue, group: str) -> _GroupCheck:
     return _GroupCheck(authorizer.decide, replace(authorizer.question, group=group))
 
 
-def _authorizer_for_service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
+def _authorizer_for_service_account(
+    authorizer: AuthorizerValue, namespace: str, name: str
+) -> AuthorizerValue:
     if names.name_is_dns_subdomain(name):
         raise EvaluationError("Invalid service account name")
     if names.name_is_dns_label(namespace):
         raise EvaluationError("Invalid service account namespace")
-    return Authorizer(authorizer.decide, AuthorizationQuery(service_account=(namespace, name)))
+    return AuthorizerValue(authorizer.decide, AuthorizationQuery(service_account=(namespace, name)))
 
 
 def _build_resource_check(check: _GroupCheck, resource: str) -> ResourceCheck:

@@ -14,7 +14,7 @@ from kube.cel import arithmetic, times
 from kube.cel.errors import EvaluationError
 from kube.cel.growth import count_nested_elements, enforce_work_limit
 from kube.cel.types import Kind, Type
-from kube.cel.values import Duration, Timestamp, Uint, type_of
+from kube.cel.values import DurationValue, Timestamp, Uint, type_of
 
 _DIGITS: Final = re.compile("[0-9]*")
 _SUPERSCRIPT: Final = str.maketrans(
@@ -180,7 +180,7 @@ def _format_element(value: Any) -> str:
         return quote(value)
     if kind is bytes:
         return f"b{quote(_format_as_string(value))}"
-    if kind is Timestamp or kind is Duration:
+    if kind is Timestamp or kind is DurationValue:
         return f'{"timestamp" if kind is Timestamp else "duration"}("{_format_as_string(value)}")'
     if kind is float:
         return f"{value:.6f}" if math.isfinite(value) else f'"{arithmetic.format_double(value)}"'
@@ -201,7 +201,7 @@ def _decode_utf8(value: bytes) -> str:
 _STRING_CONVERTERS: Final[dict[type, Callable[[Any], str]]] = {
     bool: lambda value: "true" if value else "false",
     bytes: _decode_utf8,
-    Duration: lambda value: f"{arithmetic.format_fixed(value / 1e9)}s",
+    DurationValue: lambda value: f"{arithmetic.format_fixed(value / 1e9)}s",
     float: arithmetic.format_double,
     int: str,
     type(None): lambda _: "null",

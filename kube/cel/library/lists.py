@@ -26,7 +26,7 @@ from kube.cel.types import (
     list_of,
     type_parameter,
 )
-from kube.cel.values import Duration, Uint, equal, is_less_than, type_of
+from kube.cel.values import DurationValue, Uint, equal, is_less_than, type_of
 
 _COMPARABLE: Final = {
     "int": INT,
@@ -42,7 +42,7 @@ _ZERO_AND_ADD_BY_TYPE: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] =
     "int": (0, arithmetic.add),
     "uint": (Uint(0), lambda left, right: arithmetic.check_uint64(int(left) + int(right))),
     "double": (0.0, lambda left, right: left + right),
-    "duration": (Duration(0), lambda left, right: times.checked_duration(left + right)),
+    "duration": (DurationValue(0), lambda left, right: times.checked_duration(left + right)),
 }
 """Maps each summable type to its zero value and its addition function."""
 

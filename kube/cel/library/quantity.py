@@ -17,7 +17,7 @@ _INT64: Final = range(-(1 << 63), 1 << 63)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Quantity:
+class QuantityValue:
     """A quantity stored as `number * 10**scale`, as in Go. `1.0` has number 10 and scale -1, and the negative
     scale means that it does not count as an integer.
     """
@@ -33,7 +33,7 @@ class Quantity:
         return self.number * _power_of_ten(self.scale + 9)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Quantity) and self.nano == other.nano
+        return isinstance(other, QuantityValue) and self.nano == other.nano
 
     def __hash__(self) -> int:
         return hash(self.nano)
@@ -43,13 +43,13 @@ def _power_of_ten(exponent: int) -> int:
     return int(10**exponent)
 
 
-def parse_quantity_value(text: str) -> Quantity:
+def parse_quantity_value(text: str) -> QuantityValue:
     try:
         nano = parse_quantity(text)
     except QuantityError as error:
         raise EvaluationError(str(error)) from None
     small = as_scaled_int64(text)
-    return Quantity(*small, small=True) if small else Quantity(nano, -9, small=False)
+    return QuantityValue(*small, small=True) if small else QuantityValue(nano, -9, small=False)
 
 
 def _is_quantity(text: str) -> bool:
@@ -60,7 +60,7 @@ def _is_quantity(text: str) -> bool:
     return True
 
 
-def _add(left: Quantity, right: Quantity) -> Quantity:
+def _add(left: QuantityValue, right: QuantityValue) -> QuantityValue:
     if not right.number:
         return left
     if not left.number:
@@ -69,39 +69,39 @@ def _add(left: Quantity, right: Quantity) -> Quantity:
     number = left.number * _power_of_ten(left.scale - scale) + right.number * _power_of_ten(
         right.scale - scale
     )
-    return Quantity(number, scale, small=left.small and right.small and number in _INT64)
+    return QuantityValue(number, scale, small=left.small and right.small and number in _INT64)
 
 
-def _subtract_quantities(left: Quantity, right: Quantity) -> Quantity:
-    return _add(left, Quantity(-right.number, right.scale, right.small))
+def _subtract_quantities(left: QuantityValue, right: QuantityValue) -> QuantityValue:
+    return _add(left, QuantityValue(-right.number, right.scale, right.small))
 
 
-def _quantity_from_int(number: int) -> Quantity:
-    return Quantity(number, 0, small=True)
+def _quantity_from_int(number: int) -> QuantityValue:
+    return QuantityValue(number, 0, small=True)
 
 
-def _is_integer(quantity: Quantity) -> bool:
+def _is_integer(quantity: QuantityValue) -> bool:
     return quantity.small and quantity.scale >= 0 and quantity.nano // NANO in _INT64
 
 
-def _as_integer(quantity: Quantity) -> int:
+def _as_integer(quantity: QuantityValue) -> int:
     if not _is_integer(quantity):
         raise EvaluationError("cannot convert value to integer")
     return quantity.nano // NANO
 
 
-def _as_float(quantity: Quantity) -> float:
+def _as_float(quantity: QuantityValue) -> float:
     try:
         return float(quantity.number) * float(f"1e{quantity.scale}")
     except OverflowError:
         return float("inf") if quantity.number > 0 else float("-inf")
 
 
-def _compare_quantities(left: Quantity, right: Quantity) -> int:
+def _compare_quantities(left: QuantityValue, right: QuantityValue) -> int:
     return (left.nano > right.nano) - (left.nano < right.nano)
 
 
-def _sign(quantity: Quantity) -> int:
+def _sign(quantity: QuantityValue) -> int:
     return (quantity.number > 0) - (quantity.number < 0)
 
 

@@ -17,23 +17,23 @@ URL: Final = opaque_type("kubernetes.URL")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Url:
+class UrlValue:
     """A parsed URL. Two URLs are equal if their string forms are equal."""
 
     cel_type: ClassVar[Type] = URL
     parsed: url.Url
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Url) and str(self.parsed) == str(other.parsed)
+        return isinstance(other, UrlValue) and str(self.parsed) == str(other.parsed)
 
     def __hash__(self) -> int:
         return hash(str(self.parsed))
 
 
-def _parse_url(text: str) -> Url:
+def _parse_url(text: str) -> UrlValue:
     try:
         url.parse_request_uri(text)
-        return Url(
+        return UrlValue(
             url.parse_url(text)
         )  # Parse again, because parse_request_uri does not split off the fragment.
     except url.UrlError as error:

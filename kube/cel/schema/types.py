@@ -12,7 +12,7 @@ from kube.apimachinery.meta.struct import NO_RAW
 from kube.cel.schema import values
 from kube.cel.schema.names import escape_property_name
 from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
-from kube.cel.types import Field, Kind, Type
+from kube.cel.types import CelField, Kind, Type
 
 MAX_REQUEST_BYTES: Final = 3 * 1024 * 1024
 """The maximum request size, which bounds the length of any string or list in an object."""
@@ -199,14 +199,14 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
             "apiVersion": (_UNBOUNDED_STRING_TYPE, NO_RAW),
             "metadata": (metadata, NO_RAW),
         }
-    fields: dict[str, Field] = {}
+    fields: dict[str, CelField] = {}
     conversions: dict[str, values.Convert] = {}
     size = 2
     for key, (declared, default) in parts.items():
         if declared is None:
             continue
         if escaped := escape_property_name(key):
-            fields[escaped] = Field(declared, key)
+            fields[escaped] = CelField(declared, key)
             if key in RESERVED_AND_KEYWORDS:
                 # a reserved word may also be used unescaped, as in `self.namespace`
                 fields[key] = fields[escaped]
@@ -218,7 +218,7 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
     return Type(Kind.OBJECT, name, fields=fields, convert=convert, min_size=size)
 
 
-def _metadata_name_fields(schema: Schema) -> dict[str, Field]:
+def _metadata_name_fields(schema: Schema) -> dict[str, CelField]:
     """Returns the `name` and `generateName` fields of a resource's metadata. The schema may lower their
     length limits.
     """
@@ -227,7 +227,7 @@ def _metadata_name_fields(schema: Schema) -> dict[str, Field]:
     for key, longest in _MAX_NAME_LENGTHS.items():
         limit = declared[key].max_length if key in declared else None
         length = _max_utf8_bytes(longest if limit is None else min(limit, longest))
-        fields[key] = Field(Type(Kind.STRING, "string", min_size=2, max_elements=length), key)
+        fields[key] = CelField(Type(Kind.STRING, "string", min_size=2, max_elements=length), key)
     return fields
 
 

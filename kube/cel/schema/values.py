@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 from kube.apimachinery.formats import parse_duration
 from kube.cel import times
 from kube.cel.errors import EvaluationError
-from kube.cel.values import Duration, Timestamp, equal
+from kube.cel.values import DurationValue, Timestamp, equal
 
 Convert = Callable[[Any], Any]
 _BASE64: Final = re.compile("[A-Za-z0-9_=-]*")
@@ -33,9 +33,9 @@ def parse_date(text: str) -> Timestamp:
     return moment
 
 
-def to_duration(text: str) -> Duration:
+def to_duration(text: str) -> DurationValue:
     try:
-        return Duration(parse_duration(text))
+        return DurationValue(parse_duration(text))
     except ValueError as error:
         raise EvaluationError(f"Invalid duration {text}: {error}") from None
 

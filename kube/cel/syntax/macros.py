@@ -104,7 +104,7 @@ class _AstNodeFactory:
         return syntax.Literal(self.position, value)
 
     def build_call(self, function: str, *arguments: syntax.Node) -> syntax.Node:
-        return syntax.Call(self.position, function, list(arguments))
+        return syntax.FunctionCall(self.position, function, list(arguments))
 
     def build_conditional_loop_step(self, tests: list[syntax.Node], step: syntax.Node) -> syntax.Node:
         return self.build_call("_?_:_", tests[0], step, self.build_accumulator()) if tests else step
@@ -245,12 +245,15 @@ def _expand_optional_map(
     make = _AstNodeFactory(position)
     is_bound = syntax.has_more_nodes_than(target, _MAX_COPIED_NODES)
     optional = syntax.Identifier(position, "@target") if is_bound else target
-    value = syntax.Call(position, "value", [], copy.deepcopy(optional))
+    value = syntax.FunctionCall(position, "value", [], copy.deepcopy(optional))
     mapped = _build_variable_binding_node(make, variable.name, value, body)
     if function == "optMap":
         mapped = make.build_call("optional.of", mapped)
     result = make.build_call(
-        "_?_:_", syntax.Call(position, "hasValue", [], optional), mapped, make.build_call("optional.none")
+        "_?_:_",
+        syntax.FunctionCall(position, "hasValue", [], optional),
+        mapped,
+        make.build_call("optional.none"),
     )
     return _build_variable_binding_node(make, "@target", target, result) if is_bound else result
 
@@ -264,7 +267,7 @@ def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.N
     keys = _expand_comprehension(
         position, _COMPREHENSION_MACROS["map", 2], syntax.Identifier(position, name), arguments
     )
-    body = syntax.Call(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
+    body = syntax.FunctionCall(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
     return _build_variable_binding_node(_AstNodeFactory(position), name, target, body)
 
 

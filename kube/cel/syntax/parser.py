@@ -89,7 +89,7 @@ class _Parser(TokenStream):
             then = yield from self.parse_binary()
             self.expect_colon()
             branches = [condition, then, (yield self.parse_expression())]
-            condition = self.set_node_height(branches, syntax.Call(position, "_?_:_", branches))
+            condition = self.set_node_height(branches, syntax.FunctionCall(position, "_?_:_", branches))
         return condition
 
     def parse_binary(self, *more: str) -> _Rule[syntax.Node]:
@@ -111,13 +111,15 @@ class _Parser(TokenStream):
         right = operands.pop()
         left = operands[-1]
         if function not in ("_&&_", "_||_"):
-            operands[-1] = self.set_node_height([left, right], syntax.Call(position, function, [left, right]))
-        elif isinstance(left, syntax.Call) and left.function == function:
+            operands[-1] = self.set_node_height(
+                [left, right], syntax.FunctionCall(position, function, [left, right])
+            )
+        elif isinstance(left, syntax.FunctionCall) and left.function == function:
             left.arguments.append(right)
             left.height = max(left.height, right.height)
         else:
             operands[-1] = self.set_node_height(
-                [left, right], syntax.Call(position, function, [left, right]), 0
+                [left, right], syntax.FunctionCall(position, function, [left, right]), 0
             )
 
     def set_node_height(self, below: list[syntax.Node], node: syntax.Node, levels: int = 1) -> syntax.Node:
@@ -150,7 +152,7 @@ class _Parser(TokenStream):
             raise self.report_and_abort_parse(f"no viable alternative at input '-{self.token.text}'")
         node = yield from self.parse_member()
         return (
-            self.set_node_height([node], syntax.Call(sign.position, f"{sign.kind}_", [node]), 0)
+            self.set_node_height([node], syntax.FunctionCall(sign.position, f"{sign.kind}_", [node]), 0)
             if count % 2
             else node
         )
@@ -165,7 +167,9 @@ class _Parser(TokenStream):
                 function = "_[?_]" if self.consume_if_kind("?") else "_[_]"
                 index = yield self.parse_expression("?" if function == "_[_]" else "")
                 self.expect_closing_bracket("]")
-                node = self.set_node_height([node, index], syntax.Call(position, function, [node, index]))
+                node = self.set_node_height(
+                    [node, index], syntax.FunctionCall(position, function, [node, index])
+                )
             elif self.token.kind == "{" and (name := syntax.qualified_name(node)):
                 self.advance()
                 node = syntax.ObjectLiteral(position, name, (yield from self.parse_entries(fields=True)))
@@ -184,7 +188,8 @@ class _Parser(TokenStream):
             self.issues.append(CompileIssue(name.position, "unsupported syntax: '`'"))
         if optional:
             return self.set_node_height(
-                [operand], syntax.Call(position, "_?._", [operand, syntax.Literal(name.position, field)])
+                [operand],
+                syntax.FunctionCall(position, "_?._", [operand, syntax.Literal(name.position, field)]),
             )
         opening = self.token.position
         if name.kind == "NAME" and self.consume_if_kind("("):
@@ -209,7 +214,9 @@ class _Parser(TokenStream):
             return syntax.Literal(position, None)
         below = arguments if target is None else [target, *arguments]
         return self.set_node_height(
-            below, expanded or syntax.Call(position, function, arguments, target), len(below) - len(arguments)
+            below,
+            expanded or syntax.FunctionCall(position, function, arguments, target),
+            len(below) - len(arguments),
         )
 
     def parse_primary(self, *more: str) -> _Rule[syntax.Node]:

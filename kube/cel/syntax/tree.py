@@ -50,7 +50,7 @@ class Select(Node):
         self.test = test
 
 
-class Call(Node):
+class FunctionCall(Node):
     """A function or operator, such as `_+_`.
 
     `target` is the receiver of a member function. `&&` and `||` have two or more arguments. The checker sets
@@ -177,7 +177,7 @@ def has_more_nodes_than(tree: Node, count: int) -> bool:
 def child_nodes(node: Node) -> list[Node]:
     """Returns the direct children of a node."""
     match node:
-        case Call():
+        case FunctionCall():
             return node.arguments if node.target is None else [node.target, *node.arguments]
         case Select():
             return [node.operand]

@@ -23,7 +23,7 @@ from kube.bench.harness import Parser, add_kubeconfig_options, amount, check_clu
 from kube.bench.inputs import effects
 from kube.bench.inputs.plan import OPERATOR_COPIES, QUIET_SECONDS, SHIPPED, Plan
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import Result
+from kube.bench.reporting.results import RunResult
 from kube.bench.run import RunOptions, check_options, run_plan
 from kube.bench.worker import run_worker
 from kube.scenarios.inputs.values import RatePerSecond, Seconds, decode_custom_value
@@ -259,7 +259,7 @@ def run(report: Report, options: Namespace) -> None:
         raise BenchmarkError(str(error)) from None
 
 
-def measure(name: str, arguments: list[str]) -> Result:
+def measure(name: str, arguments: list[str]) -> RunResult:
     """Raises BenchmarkError."""
     return harness.measure(name, sys.modules[__name__], arguments)
 

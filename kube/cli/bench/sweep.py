@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.bench.errors import BenchmarkError
 from kube.bench.harness import SWEPT_OPTIONS, split_program
 from kube.bench.reporting import busy
-from kube.bench.reporting.results import Result, Sweep
+from kube.bench.reporting.results import RunResult, Sweep
 from kube.bench.rows import HEALTH_ROWS
 from kube.cli.bench import run
 from kube.cli.bench.sides import Side, confirm_borrowed_cluster, parse_options
@@ -65,11 +65,11 @@ def _parse_sweep(given: list[str]) -> Sweep:
     return Sweep(option, values)
 
 
-def join_results(sweep: Sweep, results: Mapping[str, Result]) -> Result:
+def join_results(sweep: Sweep, results: Mapping[str, RunResult]) -> RunResult:
     """Takes the result of each label. An invalid one leaves its column empty."""
     first = results[sweep.labels[0]]
     machine = max((each.machine for each in results.values()), key=busy.share_of)
-    joined = Result(
+    joined = RunResult(
         benchmark=f"{first.benchmark}-by-{sweep.option}",
         description=first.description,
         settings=first.settings | {sweep.option: sweep.values},
@@ -112,7 +112,7 @@ def _join_texts(by_label: dict[str, dict[str, str]]) -> dict[str, str]:
     return joined
 
 
-def _build_table(results: Mapping[str, Result]) -> list[list[str]]:
+def _build_table(results: Mapping[str, RunResult]) -> list[list[str]]:
     columns = [
         {row.name: row.mark(row.format_with_spread()) for row in each.rows if not row.too_few_values}
         for each in results.values()

@@ -5,16 +5,16 @@ import secrets
 from msgspec.structs import replace
 
 from kube.bench.reporting import busy, compare
-from kube.bench.reporting.results import Result
+from kube.bench.reporting.results import RunResult
 
 TURNS = compare.LOOKS[0]
 TIME_LIMIT = 900
 """After this many seconds, the number of turns is not doubled again."""
-Turn = tuple[Result, Result]
+Turn = tuple[RunResult, RunResult]
 """One run of the earlier version, and one of the later version."""
 
 
-def merge_turns(turns: list[Turn]) -> tuple[Result, Result]:
+def merge_turns(turns: list[Turn]) -> tuple[RunResult, RunResult]:
     """Returns a result for each version. Turns on a busy machine are left out if enough others remain."""
     quiet = _quiet(turns)
     used = quiet if len(quiet) >= TURNS and not is_invalid(turns[-1]) else turns

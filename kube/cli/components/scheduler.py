@@ -7,7 +7,7 @@ import click
 
 from kube.actors.runtime.errors import ActorError
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler.actor import SchedulerActor, WaitSynced
+from kube.actors.scheduler.actor import SchedulerActor, WaitSchedulerSynced
 from kube.api.resources import ResourceTable
 from kube.cli.components.component import add_component_cli_options, run_component
 from kube.cli.components.election import with_leader_election
@@ -67,7 +67,7 @@ async def _check_caches_synced(system: ActorSystem) -> str:
     if (running := system.lookup("/scheduler")) is None:
         return "" if system.lookup("/scheduler-election") else problem
     try:
-        await running.ask(WaitSynced(), timeout=_READINESS_TIMEOUT_SECONDS)
+        await running.ask(WaitSchedulerSynced(), timeout=_READINESS_TIMEOUT_SECONDS)
     except ActorError:
         return problem
     return ""

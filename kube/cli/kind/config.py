@@ -4,7 +4,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct, field
 
-from kube.apimachinery.config_files import ConfigFile, FieldError, ZeroIsUnset
+from kube.apimachinery.config_files import ConfigFieldError, ConfigFile, ZeroIsUnset
 
 UNSUPPORTED: Final = "is not supported here: leave it out, or use the real kind"
 
@@ -13,7 +13,7 @@ class _Section(Struct, rename="camel"):
     pass
 
 
-class Mount(_Section):
+class KindMount(_Section):
     host_path: str
     container_path: str
     read_only: bool = False
@@ -22,10 +22,10 @@ class Mount(_Section):
 
     def __post_init__(self) -> None:
         if not self.container_path.startswith("/"):
-            raise FieldError("containerPath", "this must be an absolute path")
+            raise ConfigFieldError("containerPath", "this must be an absolute path")
 
 
-class PortMapping(_Section):
+class KindPortMapping(_Section):
     container_port: Annotated[int, Meta(ge=1, le=65535)]
     host_port: Annotated[int, Meta(ge=-1, le=65535)] = 0
     listen_address: str = ""
@@ -50,8 +50,8 @@ class KindNodeConfig(PatchedSection):
     role: ZeroIsUnset[Literal["control-plane", "worker"]] = "control-plane"
     image: str = ""
     labels: dict[str, str] = {}
-    extra_mounts: list[Mount] = []
-    extra_port_mappings: list[PortMapping] = []
+    extra_mounts: list[KindMount] = []
+    extra_port_mappings: list[KindPortMapping] = []
 
 
 class Networking(_Section):
@@ -79,7 +79,7 @@ class KindConfig(PatchedSection):
     def __post_init__(self) -> None:
         self.nodes = self.nodes or [KindNodeConfig()]
         if all(node.role == "worker" for node in self.nodes):
-            raise FieldError("nodes", "must have at least one control-plane node")
+            raise ConfigFieldError("nodes", "must have at least one control-plane node")
 
     @property
     def init_node(self) -> KindNodeConfig:

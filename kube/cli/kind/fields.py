@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from kube.apimachinery.config_files import ConfigFile, ConfigurationError, FieldError, Path
+from kube.apimachinery.config_files import ConfigFieldError, ConfigFile, ConfigurationError, Path
 from kube.cli.errors import warn
 from kube.cli.kind.config import UNSUPPORTED
 
@@ -102,14 +102,14 @@ class Fields:
         try:
             yield
         except (ValueError, ConfigurationError, OSError, click.ClickException) as error:
-            if isinstance(error, FieldError):
+            if isinstance(error, ConfigFieldError):
                 raise
             why = error.format_message() if isinstance(error, click.ClickException) else error
             raise self.error(name, f"{name}: {why}") from None
 
-    def error(self, name: str, why: str) -> FieldError:
+    def error(self, name: str, why: str) -> ConfigFieldError:
         first, *rest = self.origins.get(name, ("kubeadmConfigPatches",))
-        return FieldError(str(first), why, *rest)
+        return ConfigFieldError(str(first), why, *rest)
 
     def report_rest(self) -> None:
         """Warns about the harmless fields that were not taken, and raises FieldError for any other."""

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
-from kube.apimachinery.config_files import ConfigFile, FieldError, Path
+from kube.apimachinery.config_files import ConfigFieldError, ConfigFile, Path
 from kube.apimachinery.patch.json_patch import apply_json_patch
 from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.cli.errors import warn
@@ -147,7 +147,7 @@ def _parse_patch(text: str, at: Path, form: type[Any]) -> Any:
     try:
         return ConfigFile(text.encode(), lenient=True).decode(form)
     except ValueError as error:
-        raise FieldError(str(at[0]), f"in this patch: {error}", *at[1:]) from None
+        raise ConfigFieldError(str(at[0]), f"in this patch: {error}", *at[1:]) from None
 
 
 def _apply_patch(document: Any, patch: Any, at: Path, *, has_lists: bool, is_versioned: bool) -> Any:
@@ -161,7 +161,7 @@ def _apply_patch(document: Any, patch: Any, at: Path, *, has_lists: bool, is_ver
         )
         patched: Any = apply_merge_patch(document, _convert_flags(patch, convert))
     except ValueError as error:
-        raise FieldError(str(at[0]), f"this patch does not apply: {error}", *at[1:]) from None
+        raise ConfigFieldError(str(at[0]), f"this patch does not apply: {error}", *at[1:]) from None
     # kind adds the names of a merge patch to those that are already there.
     old, new = (dict(flatten(each, "")).get(".apiServer.certSANs") for each in (document, patch))
     if isinstance(old, list) and isinstance(new, list):

@@ -10,7 +10,7 @@ import msgspec
 
 from kube.api.types.core_v1 import Taint
 from kube.apimachinery import quantity
-from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.config_files import ConfigFieldError
 from kube.cli.envtest import pflag
 from kube.cli.errors import warn
 from kube.cli.flags.text import split_comma_list
@@ -168,5 +168,5 @@ def build_published_ports(node: KindNodeConfig, index: int, name: str) -> Iterat
         yield f"{max(port.host_port, 0)}:{name}:{port.container_port}/{port.protocol or 'TCP'}"
 
 
-def _node_error(index: int, section: str, number: int, field: str, why: str) -> FieldError:
-    return FieldError("nodes", why, index, section, number, field)
+def _node_error(index: int, section: str, number: int, field: str, why: str) -> ConfigFieldError:
+    return ConfigFieldError("nodes", why, index, section, number, field)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.apimachinery.config_files import ConfigFileError, FieldError, Path, build_error_at_field_path
+from kube.apimachinery.config_files import ConfigFieldError, ConfigFileError, Path, build_error_at_field_path
 from kube.apimachinery.json.depth import count_brackets_deeper_than
 from kube.base.version import KUBERNETES_VERSIONS
 from kube.cli.errors import CommandError, warn
@@ -56,7 +56,7 @@ def build_cluster_settings(data: bytes, source: str, options: Options) -> dict[s
     """Returns the ``Cluster`` arguments for a file's content, and prints warnings. Raises ConfigFileError."""
     try:
         return _translate(read(data, source), options)
-    except FieldError as error:
+    except ConfigFieldError as error:
         raise build_error_at_field_path(data, source, error.path, error.why) from None
 
 
@@ -153,7 +153,7 @@ def _build_node_settings(
         try:
             configs.append(type(default)(**msgspec.structs.asdict(default) | fields | {"node_name": name}))
         except ValueError as error:
-            raise FieldError("nodes", str(error), index) from None
+            raise ConfigFieldError("nodes", str(error), index) from None
     return {"nodes": configs, "publish": publish}
 
 
@@ -175,7 +175,7 @@ def _build_network_settings(config: KindConfig, options: Options, fields: Fields
     if not options.is_simulated:
         if services[0].version == 6:
             why = "IPv6 Services are not supported here with real containers: use kube kind --runtime simulated, or the real kind"
-            raise FieldError("networking", why, "ipFamily")
+            raise ConfigFieldError("networking", why, "ipFamily")
         if services[1:]:
             warn(["ipFamily: pods are dual-stack, but with real containers, Services have IPv4 only"])
         services = services[:1]
@@ -186,7 +186,9 @@ def _build_network_settings(config: KindConfig, options: Options, fields: Fields
         ip_address(address)
     except ValueError:
         if address != "localhost":
-            raise FieldError("networking", f"{address!r} is not an IP address", "apiServerAddress") from None
+            raise ConfigFieldError(
+                "networking", f"{address!r} is not an IP address", "apiServerAddress"
+            ) from None
     pods.sort(key=lambda each: each.version)
     if pods[1:] and services[0].version == 6:
         warn(["podSubnet: the first address of a dual-stack pod is always IPv4"])
@@ -206,7 +208,7 @@ def _check_network_features(config: KindConfig, options: Options) -> None:
         ("dnsSearch", "a list of search domains", network.dns_search),
     ):
         if is_set and not options.is_simulated:
-            raise FieldError("networking", f"{what} {UNSUPPORTED}", name)
+            raise ConfigFieldError("networking", f"{what} {UNSUPPORTED}", name)
         if is_set:
             warn([f"{name} has no effect: simulated pods have no network"])
     if network.kube_proxy_mode in ("iptables", "ipvs"):
@@ -248,9 +250,9 @@ def _take_registry_mirrors(config: KindConfig, options: Options) -> dict[str, li
                 raise RecursionError
         except RecursionError:
             why = f"this has more than {_MAX_TOML_DEPTH} levels of nesting"
-            raise FieldError("containerdConfigPatches", why, index) from None
+            raise ConfigFieldError("containerdConfigPatches", why, index) from None
         except ValueError as error:
-            raise FieldError("containerdConfigPatches", f"this is not TOML: {error}", index) from None
+            raise ConfigFieldError("containerdConfigPatches", f"this is not TOML: {error}", index) from None
         patch = dict(flatten(tree, "containerd"))
         values |= patch
         origins |= dict.fromkeys(patch, ("containerdConfigPatches", index))
@@ -259,7 +261,7 @@ def _take_registry_mirrors(config: KindConfig, options: Options) -> dict[str, li
             warn(["the patches for containerd have no effect on simulated nodes"])
         return {}
     if config.containerd_config_patches_json:
-        raise FieldError("containerdConfigPatchesJSON6902", f"this {UNSUPPORTED}")
+        raise ConfigFieldError("containerdConfigPatchesJSON6902", f"this {UNSUPPORTED}")
     fields, mirrors = Fields(values, origins), dict[str, list[str]]()
     for name in values:
         if found := re.fullmatch(r".*\.registry\.mirrors\.(.+)\.endpoint", name):

@@ -44,7 +44,7 @@ from kube.scenarios.reporting.summary import (
 )
 from kube.scenarios.reporting.unchecked import describe_assumptions, describe_unchecked
 from kube.scenarios.reporting.words import format_duration, format_number, format_percent, pluralize
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 from kube.scenarios.run import Progress, ScenarioRun, run_in_virtual_time
 
 INTERRUPTED = 130
@@ -83,7 +83,7 @@ class ScenarioCommandRunner:
         If a scenario is invalid, the report still covers those that ran before it. Raises CommandError.
         """
         configure_gc_and_signals()
-        results: list[Result] = []
+        results: list[ScenarioResult] = []
         rejected, is_interrupted = "", False
         try:
             for loaded in self._load_scenario_variants(scenarios, schedulers):
@@ -109,7 +109,7 @@ class ScenarioCommandRunner:
         outcome = overall_outcome(result.outcome if result.expectations else "holds" for result in results)
         sys.exit(INTERRUPTED if is_interrupted else EXIT_STATUS[outcome])
 
-    def _print_result(self, result: Result, log: PodTimeline | None, *, is_first: bool) -> None:
+    def _print_result(self, result: ScenarioResult, log: PodTimeline | None, *, is_first: bool) -> None:
         if log is None:
             click.echo(
                 msgspec.json.encode(result).decode() if self._output == "json" else format_summary(result)
@@ -128,7 +128,7 @@ class ScenarioCommandRunner:
             ]
         )
 
-    def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> Result:
+    def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> ScenarioResult:
         connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
         with TerminalProgressLine(loaded) as line:
             running = ScenarioRun(
@@ -228,7 +228,7 @@ class TerminalProgressLine:
             click.echo("\r\x1b[K", err=True, nl=False)
 
 
-def format_summary(result: Result) -> str:
+def format_summary(result: ScenarioResult) -> str:
     requested = [
         (name, format_percent(mean(values)), format_percent(max(values, default=0)))
         for name, values in result.requested.items()

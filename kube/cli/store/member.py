@@ -10,7 +10,7 @@ from kube.cli.extra import require_etcd_dependencies
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cli.store.api import PEM_FILE, add_etcd_api_options
-from kube.etcd.urls import AddressError
+from kube.etcd.urls import EtcdAddressError
 
 DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
 
@@ -102,5 +102,5 @@ def member(log_level: str, **flags: Any) -> None:
     logging.configure(level=log_level.upper())
     try:
         run(run_member(flags))
-    except AddressError as error:
+    except EtcdAddressError as error:
         raise CommandError(str(error)) from None

@@ -13,7 +13,7 @@ from kube.cli.errors import CommandError
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.store.serving import EtcdApiServer, ServedUrls
 from kube.etcd.member.bootstrap import BootstrapError
-from kube.etcd.peer.listener import ListenError
+from kube.etcd.peer.listener import PeerListenError
 from kube.etcd.tls import TLSFiles
 from kube.etcd.urls import parse_urls
 from kube.store.config import StoreConfig
@@ -50,7 +50,7 @@ async def run_member(flags: dict[str, Any]) -> None:
             member = await process.start()
         except (BootstrapError, DataDirectoryError) as error:
             raise CommandError(str(error)) from None
-        except ListenError as error:
+        except PeerListenError as error:
             raise CommandError(f"{error}; choose another address with --listen-peer-urls") from None
         served = await api.serve_store(member.store, process.clock, parts)
         process.announce(served.advertised)

@@ -14,7 +14,7 @@ from kube.cli.errors import CommandError
 from kube.etcd.server.auto_compaction import compact_periodically, run_revision_compaction_loop
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles
-from kube.etcd.urls import Address, AddressError, split_url, validate_url
+from kube.etcd.urls import Address, EtcdAddressError, split_url, validate_url
 from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 from kube.store.local import LocalStore
 
@@ -100,7 +100,7 @@ class EtcdApiServer:
                 await server.listen_unix(url.path, tls, pages_alone=pages_alone)
                 return f"{'unixs' if url.secure else 'unix'}://{url.path}"
             host, port = await server.listen(url.host, url.port, tls, pages_alone=pages_alone)
-        except AddressError as error:
+        except EtcdAddressError as error:
             raise CommandError(str(error)) from None
         except OSError as error:
             number = error.errno or 0  # name resolution errors have negative numbers
@@ -179,5 +179,5 @@ def _validate_url(url: str, flag: str) -> str:
         return url
     try:
         return validate_url(url)
-    except AddressError as error:
+    except EtcdAddressError as error:
         raise CommandError(f"{flag}: {error}") from None

@@ -21,7 +21,7 @@ from kube.etcd.backup.save import backup_from_member, write_backup_file
 from kube.etcd.client.config import EtcdURLError, parse_url
 from kube.etcd.member.bootstrap import InitialClusterFlags
 from kube.etcd.protobuf.extra import MissingGrpcDependencyError, require_grpc_dependencies
-from kube.etcd.urls import AddressError, parse_initial_cluster, parse_urls
+from kube.etcd.urls import EtcdAddressError, parse_initial_cluster, parse_urls
 from kube.store.wal.directory import read_store_info
 from kube.store.wal.disk import DataDirectoryError
 
@@ -334,7 +334,7 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
             restoring.restore_member(backup, data_dir, name, peer_urls, initial_cluster_token)
         else:
             restoring.restore_local_store(backup, data_dir, int(replicas or 1))
-    except (BackupError, AddressError, DataDirectoryError) as error:
+    except (BackupError, EtcdAddressError, DataDirectoryError) as error:
         raise CommandError(str(error)) from None
     except OSError as error:
         raise CommandError(f"cannot restore {error.filename or file}: {error.strerror}") from None

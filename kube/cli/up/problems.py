@@ -11,7 +11,7 @@ from kube.base.logging import USER, get_logger
 from kube.base.terminal import to_printable
 from kube.sdk.client import Client
 from kube.sdk.sources import ManifestItem
-from kube.why.answer import Answer, why
+from kube.why.answer import WhyAnswer, why
 
 _STARTING_REASONS: Final = (
     "MissingPods",
@@ -72,7 +72,7 @@ class StartProblems:
                 )
         return reasons
 
-    def _report(self, name: str, answer: Answer, ignored: tuple[str, ...]) -> set[str]:
+    def _report(self, name: str, answer: WhyAnswer, ignored: tuple[str, ...]) -> set[str]:
         findings = [
             each for part in (answer.workload, answer.pod) if part is not None for each in part.findings
         ]

@@ -22,7 +22,7 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
 from kube.cluster.names import list_running_clusters
-from kube.why.answer import Answer
+from kube.why.answer import WhyAnswer
 from kube.why.answer import why as ask
 from kube.why.served_config import fetch_scheduler_config
 from kube.why.text import format_answer
@@ -105,7 +105,9 @@ def _suggest_other_clusters(path: Path | None, context: str | None) -> str:
     return f"\nTo ask another running cluster, use {' or '.join(others)}." if others else ""
 
 
-async def _explain_pod(name: str, path: Path | None, context: str | None, options: dict[str, Any]) -> Answer:
+async def _explain_pod(
+    name: str, path: Path | None, context: str | None, options: dict[str, Any]
+) -> WhyAnswer:
     """Queries the cluster for the explanation. ``options`` are passed to ``kube.why.answer.why``. Raises
     CommandError.
     """

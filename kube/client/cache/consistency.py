@@ -20,7 +20,7 @@ from kube.base.concurrency.backpressure import get_backpressure
 from kube.base.unpatched import asyncio
 from kube.client.cache.lister import Lister
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, RequestOptions, Transport, WatchHandle, WatchSink
 from kube.client.workqueue import Reconciler, Result
 
 CONFLICT: Final = 409
@@ -58,9 +58,9 @@ class ReconcileWriteLog:
         self._caches = caches
         self.versions: dict[str, int] = {}
         self.ends: list[PendingDeletion] = []
-        self.doubtful: list[Request] = []
+        self.doubtful: list[ApiRequest] = []
 
-    def find_cached_object_for_request(self, request: Request) -> PendingDeletion | None:
+    def find_cached_object_for_request(self, request: ApiRequest) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
         Call this before sending the request. A later lookup could find a new object with the same name.
@@ -70,7 +70,7 @@ class ReconcileWriteLog:
         held = None if cache is None else cache.get(request.namespace, request.name)
         return None if cache is None or held is None else PendingDeletion(prefix, cache, held.metadata)
 
-    def record_result(self, request: Request, result: Any, aim: PendingDeletion | None) -> None:
+    def record_result(self, request: ApiRequest, result: Any, aim: PendingDeletion | None) -> None:
         metadata = getattr(result, "metadata", None)
         if isinstance(metadata, ObjectMeta):
             self.record_version(request, int(metadata.resource_version or 0))
@@ -79,12 +79,12 @@ class ReconcileWriteLog:
         elif request.verb == "delete" and aim is not None:
             self.ends.append(replace(aim, is_gone=False))
 
-    def record_version(self, request: Request, version: int) -> None:
+    def record_version(self, request: ApiRequest, version: int) -> None:
         prefix = request.resource.storage_prefix
         self.versions[prefix] = max(version, self.versions.get(prefix, 0))
 
     def record_failed_write(
-        self, request: Request, error: BaseException, aim: PendingDeletion | None
+        self, request: ApiRequest, error: BaseException, aim: PendingDeletion | None
     ) -> None:
         if request.resource.storage_prefix not in self._caches:
             return  # this resource has no cache to wait for (access reviews, for example)
@@ -125,14 +125,14 @@ class WriteRecordingTransport:
         self._inner = inner
         self._is_stopped = is_stopped
 
-    def call(self, request: Request) -> Coroutine[Any, Any, Any]:
+    def call(self, request: ApiRequest) -> Coroutine[Any, Any, Any]:
         return (
             self._inner.call(request)
             if request.verb in ("get", "list")
             else self._send_and_record_write(request)
         )
 
-    async def _send_and_record_write(self, request: Request) -> Any:
+    async def _send_and_record_write(self, request: ApiRequest) -> Any:
         writes = _CURRENT.get()
         if request.verb == "create" and request.resource.plural == "pods" and not request.subresource:
             await get_backpressure().admit_pod_creation(writes)
@@ -149,7 +149,7 @@ class WriteRecordingTransport:
         writes.record_result(request, result, aim)
         return result
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
@@ -179,7 +179,7 @@ class ConsistencyStore:
         """
         self._deferred_keys: dict[str, None] = {}
         """The work queue keys whose reconcile was postponed because an informer cache was stale."""
-        self._doubtful: dict[str, list[Request]] = {}
+        self._doubtful: dict[str, list[ApiRequest]] = {}
 
     async def caches_reflect_writes(self, key: str) -> bool:
         """Returns whether the caches reflect all writes for the key. If not, ``wake`` is called when they do.
@@ -240,14 +240,14 @@ class ConsistencyStore:
             del self._deferred_keys[key]
             self._wake(key)
 
-    async def _check_if_failed_write_applied(self, request: Request, writes: ReconcileWriteLog) -> None:
+    async def _check_if_failed_write_applied(self, request: ApiRequest, writes: ReconcileWriteLog) -> None:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
         aim = writes.find_cached_object_for_request(replace(request, name=name))
         # Read the object with a list request, because the controller may have permission to list but not to
         # get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
-        query = Request(
+        query = ApiRequest(
             verb="list",
             resource=request.resource,
             namespace=request.namespace,

@@ -18,7 +18,7 @@ from kube.base.logging import get_logger
 from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Instruction, ListObjectsInstruction, Reflector, StartWatchInstruction
 from kube.client.cache.store import Change
-from kube.client.interface import ObjectList, Request, RequestOptions, Transport, WatchHandle
+from kube.client.interface import ApiRequest, ObjectList, RequestOptions, Transport, WatchHandle
 from kube.client.keys import HasMetadata
 
 T = TypeVar("T", bound=HasMetadata)
@@ -184,7 +184,7 @@ class ListWatch(Generic[T]):
             label_selector=selection.label_selector,
             field_selector=selection.field_selector,
         )
-        request = Request(
+        request = ApiRequest(
             verb="list" if lists else "watch",
             resource=selection.resource,
             namespace=selection.namespace,

@@ -14,7 +14,7 @@ from kube.base.logging import USER, get_logger
 from kube.client.classes import codec
 from kube.client.classes.merge import merge_changes
 from kube.client.errors import ClassMismatchError
-from kube.client.interface import ObjectList, Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, Transport, WatchHandle, WatchSink
 from kube.client.keys import Key, meta_namespace_key
 from kube.client.kinds import get_api_version_and_kind
 
@@ -61,7 +61,7 @@ class ClassTransport:
         lists again, it stands in for a version that does not fit, which would otherwise look like a deletion.
         """
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if isinstance(request.body, self._cls):
             request = await self._convert_body(request)
         response = await self._inner.call(request)
@@ -87,7 +87,7 @@ class ClassTransport:
         if (known := self._recent.get(_identify_version(obj))) is not None:
             return known
         name, version = obj.metadata.name, obj.metadata.resource_version
-        request = Request(
+        request = ApiRequest(
             verb="get", resource=resource, namespace=namespace, name=name, service_account=account
         )
         try:
@@ -96,7 +96,7 @@ class ClassTransport:
             return None
         return stored if version in ("", stored.metadata.resource_version) else None
 
-    async def _convert_body(self, request: Request) -> Request:
+    async def _convert_body(self, request: ApiRequest) -> ApiRequest:
         tree = codec.to_checked_tree(request.body)
         if request.verb == "update" and request.name:
             where = (request.resource, request.namespace, request.service_account)
@@ -149,7 +149,7 @@ class ClassTransport:
         self._last |= dict.fromkeys(skipped) | {meta_namespace_key(each): each for each in items}
         return replace(listed, items=tuple(items))
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         converter = _ConvertingSink(sink, self._cls, self._last, request.options.allow_watch_bookmarks)
         return await self._inner.watch(request, converter)
 

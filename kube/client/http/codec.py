@@ -17,7 +17,7 @@ from kube.apimachinery.names import check_path_segment_name
 from kube.apimachinery.watch import ERROR, AnyWatchEvent, EventType, WatchEvent
 from kube.base.cause import Tracer
 from kube.client.errors import UnreadableWatchError
-from kube.client.interface import NO_OPTIONS, ObjectList, Patch, Request
+from kube.client.interface import NO_OPTIONS, ApiRequest, ObjectList, Patch
 
 JSON: Final = "application/json"
 
@@ -81,7 +81,7 @@ class HTTPRequest(msgspec.Struct, frozen=True):
     content_type: str
 
 
-def encode_request(request: Request) -> HTTPRequest:
+def encode_request(request: ApiRequest) -> HTTPRequest:
     """Raises ValueError for a name or namespace that cannot be part of a path."""
     for what, segment in (("resource name", request.name), ("namespace", request.namespace)):
         complaints = check_path_segment_name(segment)
@@ -99,7 +99,7 @@ def encode_request(request: Request) -> HTTPRequest:
     )
 
 
-def _encode_body(request: Request) -> tuple[bytes, str]:
+def _encode_body(request: ApiRequest) -> tuple[bytes, str]:
     body = request.body
     if isinstance(body, Patch):
         return body.data, body.type
@@ -112,7 +112,7 @@ def _encode_body(request: Request) -> tuple[bytes, str]:
     return (b"", "") if body is None else (serializer.encode(body), JSON)
 
 
-def encode_query(request: Request) -> Iterator[tuple[str, str]]:
+def encode_query(request: ApiRequest) -> Iterator[tuple[str, str]]:
     if request.verb == "watch":
         yield "watch", "true"
     if request.options.dry_run:
@@ -123,7 +123,7 @@ def encode_query(request: Request) -> Iterator[tuple[str, str]]:
             yield name, str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def decode_response(request: Request, data: bytes) -> Any:
+def decode_response(request: ApiRequest, data: bytes) -> Any:
     """Decodes a successful response to an object, list or Status. Raises ApiError if it cannot be decoded."""
     resource = request.resource
     try:
@@ -153,7 +153,7 @@ def _decode_list(objects: ObjectHandler, data: bytes) -> ObjectList[Any]:
     return ObjectList(items, metadata.resource_version, metadata.continue_, metadata.remaining_item_count)
 
 
-def decode_error(request: Request, code: int, data: bytes, *, is_json: bool, retry_after: int) -> ApiError:
+def decode_error(request: ApiRequest, code: int, data: bytes, *, is_json: bool, retry_after: int) -> ApiError:
     """Returns the error for a failed response, built from its Status body or else from its HTTP status code."""
     if is_json:
         try:

@@ -40,7 +40,7 @@ class NamedExtension(Struct, frozen=True):
     extension: Any = None
 
 
-class Cluster(Struct, frozen=True, rename="kebab"):
+class ClusterEntry(Struct, frozen=True, rename="kebab"):
     server: str = ""
     certificate_authority: str = ""
     certificate_authority_data: bytes = b""
@@ -77,7 +77,7 @@ class User(Struct, frozen=True, rename="kebab"):
     exec: ExecConfig | None = None
 
 
-class Context(Struct, frozen=True):
+class ContextEntry(Struct, frozen=True):
     cluster: str = ""
     user: str = ""
     namespace: str = ""
@@ -154,7 +154,7 @@ def _suggest_fix(problem: str, entry: Mapping[str, Any]) -> str:
     return ""
 
 
-def build_connection(context: Context, cluster: Cluster, user: User) -> Connection:
+def build_connection(context: ContextEntry, cluster: ClusterEntry, user: User) -> Connection:
     """Builds the connection, reading the files that the entries refer to. Raises a single InvalidKubeconfigEntryError that
     lists all problems and points to the first invalid field.
     """
@@ -244,7 +244,7 @@ def normalize_server_url(server: str) -> str:
     return urlunsplit((parts.scheme, parts.netloc, parts.path.rstrip("/"), "", ""))
 
 
-def _validate_cluster(name: str, cluster: Cluster) -> Iterator[tuple[str, str]]:
+def _validate_cluster(name: str, cluster: ClusterEntry) -> Iterator[tuple[str, str]]:
     """Yields a (field name, error message) pair for each invalid field of the cluster entry."""
     if not cluster.server:
         yield "server", f'no server found for cluster "{name}"'

@@ -30,9 +30,9 @@ from kube.client.errors import (
 )
 from kube.client.kubeconfig import in_cluster
 from kube.client.kubeconfig.connection import (
-    Cluster,
+    ClusterEntry,
     Connection,
-    Context,
+    ContextEntry,
     User,
     build_connection,
     decode_kubeconfig_entry,
@@ -52,7 +52,11 @@ _PATH_FIELDS_BY_ENTRY_KIND: Final[Mapping[str, tuple[str, ...]]] = {
     "user": ("client-certificate", "client-key", "tokenFile"),
     "context": (),
 }
-_ENTRY_TYPES: Final[Mapping[str, type[Struct]]] = {"cluster": Cluster, "user": User, "context": Context}
+_ENTRY_TYPES: Final[Mapping[str, type[Struct]]] = {
+    "cluster": ClusterEntry,
+    "user": User,
+    "context": ContextEntry,
+}
 
 
 class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts can't be hashed
@@ -145,7 +149,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return not (self.clusters or self.users or self.contexts or self.current_context)
 
     def _build_connection(self, name: str) -> Connection:
-        chosen = decode_kubeconfig_entry(Context, self.contexts[name], f"context {name!r}")
+        chosen = decode_kubeconfig_entry(ContextEntry, self.contexts[name], f"context {name!r}")
         missing = {
             kind: f'{kind} "{wanted}" was not found for context "{name}"'
             for kind, wanted, there in (
@@ -161,7 +165,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
                 "; ".join(missing.values()), at=("contexts", name, next(iter(missing)))
             )
         cluster = decode_kubeconfig_entry(
-            Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}"
+            ClusterEntry, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}"
         )
         return build_connection(
             chosen,

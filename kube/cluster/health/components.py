@@ -18,7 +18,7 @@ from kube.health.ledger import (
     HUNG_SECONDS,
     RECENT_SECONDS,
     RECOVERY_SECONDS,
-    Entry,
+    HealthEntry,
     Ledger,
     Recurrence,
     WaitTracker,
@@ -87,7 +87,7 @@ def _get_workload_kind(cell: ActorCell) -> str | None:
     return _WORKLOAD_KINDS.get(cell.child.name) if cell.path.startswith("/controller-manager") else None
 
 
-def _judge_crashes(cell: ActorCell, entry: Entry) -> None:
+def _judge_crashes(cell: ActorCell, entry: HealthEntry) -> None:
     crashes = Recurrence(cell.crash_times)
     now, info = cell.system.clock.monotonic(), cell.info
     detail = f"it has crashed (restarts: {info.restarts}): {info.last_failure}"
@@ -101,8 +101,8 @@ def _judge_crashes(cell: ActorCell, entry: Entry) -> None:
         entry.notes.append(f"{detail} ({now - crashes.last_at:.0f} s ago)")
 
 
-def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
-    entry, info = Entry(), cell.refresh_info()
+def _judge_actor(cell: ActorCell, waits: WaitTracker) -> HealthEntry:
+    entry, info = HealthEntry(), cell.refresh_info()
     if cell.crash_times:
         _judge_crashes(cell, entry)
     if cell.state is not ActorState.RUNNING:
@@ -141,7 +141,7 @@ def _judge_actor(cell: ActorCell, waits: WaitTracker) -> Entry:
     return entry
 
 
-def _judge_handler(cell: ActorCell, entry: Entry) -> None:
+def _judge_handler(cell: ActorCell, entry: HealthEntry) -> None:
     turns, handling = cell.instance.turns, cell.mailbox.handling
     if turns.handler is None or handling is None:
         return

@@ -18,7 +18,7 @@ from kube.base.process.usage import read_resident_bytes
 from kube.base.unpatched import asyncio
 from kube.cluster.config import ClusterConfig
 from kube.health.blocked_loop import BlockedLoopReporter, judge_probes
-from kube.health.ledger import BACKLOG_SECONDS, Entry, Ledger
+from kube.health.ledger import BACKLOG_SECONDS, HealthEntry, Ledger
 from kube.health.locations import locate
 
 _MIB: Final = 1 << 20
@@ -83,7 +83,7 @@ class HostChecker:
         return ledger
 
 
-def _check_memory(entry: Entry) -> None:
+def _check_memory(entry: HealthEntry) -> None:
     try:
         used, limit = read_resident_bytes(), get_machine_memory()
     except OSError as error:
@@ -93,7 +93,7 @@ def _check_memory(entry: Entry) -> None:
     entry.record("unhealthy" if used > _MAX_MEMORY_FRACTION * limit else "healthy", detail)
 
 
-def _check_directory(path: Path, entry: Entry) -> None:
+def _check_directory(path: Path, entry: HealthEntry) -> None:
     """The store's open files still take writes after their directory was deleted, so it would not notice."""
     try:
         free = shutil.disk_usage(path).free

@@ -15,7 +15,7 @@ ObjectKey = tuple[str, str, str]
 
 
 @dataclass(slots=True)
-class Workload:
+class TopWorkload:
     """An object that no other workload controls, such as a Deployment or a bare pod, with all that it owns."""
 
     top: Any
@@ -32,7 +32,7 @@ class ObjectIndex:
         self.now = now
         self.started_at = started_at
         self.controllers = {each.metadata.uid: each for kind in WORKLOAD_KINDS for each in objects[kind]}
-        self.workloads: dict[str, Workload] = {}
+        self.workloads: dict[str, TopWorkload] = {}
         self.simulated_nodes = {each.metadata.name for each in objects["Node"] if is_simulated(each)}
         self.autoscalers = {identify_target(each): each for each in objects["HorizontalPodAutoscaler"]}
         sources = (*objects["Secret"], *objects["ConfigMap"], *objects["PersistentVolumeClaim"])
@@ -63,8 +63,8 @@ class ObjectIndex:
         if obj.kind == "Job":
             self._get_workload(top).jobs.append(obj)
 
-    def _get_workload(self, top: Any) -> Workload:
-        return self.workloads.setdefault(top.metadata.uid, Workload(top))
+    def _get_workload(self, top: Any) -> TopWorkload:
+        return self.workloads.setdefault(top.metadata.uid, TopWorkload(top))
 
     def find_top_owner(self, obj: Any) -> Any:
         for _ in range(2):  # as from a pod to its ReplicaSet and its Deployment; owners can form a cycle

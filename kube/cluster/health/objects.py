@@ -21,7 +21,7 @@ from kube.health.ledger import RECENT_SECONDS, RECOVERY_SECONDS, START_SECONDS, 
 from kube.sdk.client import Client
 from kube.why.answer import why
 from kube.why.containers import SETUP_FAILURE_REASONS
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 
 _WEBHOOK_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _EVENTS: Final = ("", "events")
@@ -138,7 +138,7 @@ class ObjectChecker:
                         _record_findings(each, await _ask_why(client, each.pod))
 
 
-def _record_findings(troubled: TroubledPod, findings: tuple[Finding, ...]) -> None:
+def _record_findings(troubled: TroubledPod, findings: tuple[WhyFinding, ...]) -> None:
     if not findings:
         return
     sentences = []
@@ -166,7 +166,7 @@ def _quote_log_end(lines: tuple[str, ...]) -> str:
     return " | ".join(map(shorten, (*shown[:1], *shown[1:][-2:])))
 
 
-async def _ask_why(client: Client, pod: Pod) -> tuple[Finding, ...]:
+async def _ask_why(client: Client, pod: Pod) -> tuple[WhyFinding, ...]:
     async def read_log(pod: Pod, container: str, is_previous: bool) -> str:
         return await client.logs(pod, container=container, previous=is_previous, tail_lines=_READ_LOG_LINES)
 

@@ -14,7 +14,7 @@ from kube.health.ledger import (
     GRACE_SECONDS,
     HUNG_SECONDS,
     START_SECONDS,
-    Entry,
+    HealthEntry,
     Ledger,
     WaitTracker,
 )
@@ -49,7 +49,7 @@ def judge_node_list(
         )
 
 
-def judge_service(service: Service, index: ObjectIndex, entry: Entry) -> list[Pod]:
+def judge_service(service: Service, index: ObjectIndex, entry: HealthEntry) -> list[Pod]:
     """Returns its ready pods."""
     pods = select_pods(service, index.find_candidates("pod", service))
     for each in () if pods else index.find_candidates("template", service):

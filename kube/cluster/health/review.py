@@ -29,7 +29,7 @@ from kube.health.ledger import (
     DEADLINE_SECONDS,
     RECENT_SECONDS,
     START_SECONDS,
-    Entry,
+    HealthEntry,
     Ledger,
     WaitTracker,
 )
@@ -133,7 +133,7 @@ async def _check_other_objects(
                 open_object_entry(ledger, obj).record_trouble(*each)
 
 
-def _check_tracebacks(evidence: Evidence, pods: list[Pod], entry: Entry, *, is_probed: bool) -> None:
+def _check_tracebacks(evidence: Evidence, pods: list[Pod], entry: HealthEntry, *, is_probed: bool) -> None:
     """Any client can make a server log tracebacks, so they don't outweigh a probe that passes."""
     now = evidence.clock.monotonic()
     for pod in pods if evidence.tracebacks else ():
@@ -150,7 +150,7 @@ def _check_tracebacks(evidence: Evidence, pods: list[Pod], entry: Entry, *, is_p
 
 
 def _check_readiness_is_evidence(
-    cluster: CheckedCluster, index: ObjectIndex, tasks: Mapping[str, object], pod: Pod, entry: Entry
+    cluster: CheckedCluster, index: ObjectIndex, tasks: Mapping[str, object], pod: Pod, entry: HealthEntry
 ) -> bool:
     """Returns whether probes have run. Without them, a program that hangs is as Ready as one that works."""
     statuses = {each.name: each for each in pod.status.container_statuses}
@@ -193,7 +193,7 @@ def _find_probe_gap(
 
 
 async def _check_target_ports(
-    cluster: CheckedCluster, service: Service, ready: list[Pod], now: float, entry: Entry
+    cluster: CheckedCluster, service: Service, ready: list[Pod], now: float, entry: HealthEntry
 ) -> None:
     network = cluster.machines.programs.runner.network
     for port in sorted(set(find_target_ports(service, ready[0]).values())):
@@ -204,7 +204,7 @@ async def _check_target_ports(
             entry.record_trouble(detail, seconds, START_SECONDS)
 
 
-def open_object_entry(ledger: Ledger, obj: Any) -> Entry:
+def open_object_entry(ledger: Ledger, obj: Any) -> HealthEntry:
     name = f"{obj.metadata.namespace}/{obj.metadata.name}".removeprefix("/").removeprefix("default/")
     return ledger.open_entry("workloads", f"{obj.kind} {name}")
 

@@ -23,7 +23,7 @@ from kube.health.ledger import (
     RECENT_SECONDS,
     RECOVERY_SECONDS,
     START_SECONDS,
-    Entry,
+    HealthEntry,
     Status,
 )
 
@@ -44,7 +44,7 @@ _MUST_BE_FALSE: Final = (
 
 
 class Trouble(NamedTuple):
-    """The arguments of ``Entry.record_trouble``. By default, the trouble is a failure at once."""
+    """The arguments of ``HealthEntry.record_trouble``. By default, the trouble is a failure at once."""
 
     detail: str
     seconds: float = 0.0
@@ -239,7 +239,7 @@ def count_replicas(workload: Any, pods: Sequence[Pod]) -> tuple[int, int]:
 
 
 def judge_rollout(
-    workload: Any, pods: Sequence[Pod], now: float, stalled_seconds: float, entry: Entry
+    workload: Any, pods: Sequence[Pod], now: float, stalled_seconds: float, entry: HealthEntry
 ) -> None:
     """``stalled_seconds`` is the time for which the workload has not changed."""
     is_daemon = workload.kind == "DaemonSet"

@@ -6,7 +6,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.base.concurrency.tasks import loop_lag_tolerant_timeout
 from kube.base.unpatched import asyncio
 from kube.cluster.component_checks import check_endpoint, check_member
-from kube.health.ledger import BACKLOG_SECONDS, GRACE_SECONDS, Entry, Ledger, WaitTracker
+from kube.health.ledger import BACKLOG_SECONDS, GRACE_SECONDS, HealthEntry, Ledger, WaitTracker
 from kube.store.errors import StoreError
 from kube.store.kv import Store
 from kube.store.local import LocalStore
@@ -33,7 +33,7 @@ async def check_store(system: ActorSystem, store: Store, waits: WaitTracker, led
     ledger.can_serve &= entry.status != "unhealthy"
 
 
-async def _check_read(store: Store, entry: Entry) -> int:
+async def _check_read(store: Store, entry: HealthEntry) -> int:
     """Returns the number of members, or 0 after a failure. A linearizable read succeeds only with a quorum."""
     try:
         async with loop_lag_tolerant_timeout(_READ_SECONDS):
@@ -49,7 +49,7 @@ async def _check_read(store: Store, entry: Entry) -> int:
     return 0
 
 
-async def _check_local_store(store: LocalStore, entry: Entry, ledger: Ledger) -> None:
+async def _check_local_store(store: LocalStore, entry: HealthEntry, ledger: Ledger) -> None:
     replicas = list(store.front.all_replicas())
     running = len(store.front.running_members)
     if running <= len(replicas) // 2:
@@ -74,7 +74,7 @@ async def _check_local_store(store: LocalStore, entry: Entry, ledger: Ledger) ->
     ledger.can_serve &= running - failed_disks > len(replicas) // 2
 
 
-async def _check_etcd(etcd: "Etcd3Store", entry: Entry, ledger: Ledger) -> None:
+async def _check_etcd(etcd: "Etcd3Store", entry: HealthEntry, ledger: Ledger) -> None:
     addresses = etcd.config.endpoints
     members, errors = await asyncio.gather(
         _check_read(etcd, entry),

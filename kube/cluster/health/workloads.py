@@ -10,7 +10,7 @@ from kube.api.readiness import ROLLOUT_KINDS
 from kube.api.types.core_v1 import Pod, PodTemplateSpec
 from kube.apimachinery.meta.accessor import controller_of, has_condition, is_controlled_by
 from kube.cluster.health import rules
-from kube.cluster.health.index import ObjectIndex, Workload, identify
+from kube.cluster.health.index import ObjectIndex, TopWorkload, identify
 from kube.cluster.health.rules import Trouble
 from kube.health.ledger import (
     DEADLINE_SECONDS,
@@ -18,7 +18,7 @@ from kube.health.ledger import (
     HUNG_SECONDS,
     RECENT_SECONDS,
     START_SECONDS,
-    Entry,
+    HealthEntry,
     WaitTracker,
 )
 
@@ -31,7 +31,7 @@ class TroubledPod(NamedTuple):
     """One pod of a workload that needs an explanation."""
 
     pod: Pod
-    entry: Entry
+    entry: HealthEntry
     detail: str = ""
     """Its short description in the workload's entry."""
     seconds: float = 0.0
@@ -67,9 +67,9 @@ class WorkloadOutcome(NamedTuple):
 def judge_workload(
     index: ObjectIndex,
     context: ReviewContext,
-    workload: Workload,
+    workload: TopWorkload,
     troubles: list[tuple[Trouble, Pod]],
-    entry: Entry,
+    entry: HealthEntry,
 ) -> WorkloadOutcome:
     """``troubles`` has the results of ``find_pod_trouble``. Pods come first, because a rollout's verdict uses theirs."""
     top, pods = workload.top, workload.pods
@@ -146,7 +146,9 @@ def find_pod_trouble(index: ObjectIndex, context: ReviewContext, top: Any, pod: 
     return Trouble("it is not scheduled", seconds, limit)
 
 
-def _judge_worst_pod(troubles: list[tuple[Trouble, Pod]], pods: list[Pod], entry: Entry) -> list[TroubledPod]:
+def _judge_worst_pod(
+    troubles: list[tuple[Trouble, Pod]], pods: list[Pod], entry: HealthEntry
+) -> list[TroubledPod]:
     if not troubles:
         return []
     trouble, pod = max(troubles, key=lambda each: (each[0].seconds >= each[0].limit, each[0].seconds))
@@ -160,7 +162,7 @@ def _judge_worst_pod(troubles: list[tuple[Trouble, Pod]], pods: list[Pod], entry
 
 
 def _judge_replacements(
-    workload: Workload, lost: LostReadiness | None, now: float, entry: Entry
+    workload: TopWorkload, lost: LostReadiness | None, now: float, entry: HealthEntry
 ) -> LostReadiness | None:
     """Deleting a pod that has lost its readiness repairs nothing until its replacement is ready."""
     if lost is None or lost.template != workload.top.spec.template:
@@ -173,7 +175,9 @@ def _judge_replacements(
     return lost._replace(seen_at=now)
 
 
-def _judge_rollout(index: ObjectIndex, waits: WaitTracker, top: Any, pods: list[Pod], entry: Entry) -> None:
+def _judge_rollout(
+    index: ObjectIndex, waits: WaitTracker, top: Any, pods: list[Pod], entry: HealthEntry
+) -> None:
     meta = top.metadata
     for trouble in rules.iter_bad_conditions(top, index.now):
         entry.record_trouble(*trouble)
@@ -188,7 +192,7 @@ def _judge_rollout(index: ObjectIndex, waits: WaitTracker, top: Any, pods: list[
             entry.record("not checked", f"{detail}. Setting replicas to 0 turns an autoscaler off")
 
 
-def _judge_bare_pod(pod: Pod, entry: Entry) -> list[Pod]:
+def _judge_bare_pod(pod: Pod, entry: HealthEntry) -> list[Pod]:
     """Returns the pod if it has failed for good."""
     detail = f"its phase is {pod.status.phase}"
     if pod.status.phase != "Failed":
@@ -203,7 +207,9 @@ def _judge_bare_pod(pod: Pod, entry: Entry) -> list[Pod]:
     return []
 
 
-def _judge_jobs(index: ObjectIndex, waits: WaitTracker, workload: Workload, entry: Entry) -> list[Pod]:
+def _judge_jobs(
+    index: ObjectIndex, waits: WaitTracker, workload: TopWorkload, entry: HealthEntry
+) -> list[Pod]:
     """A CronJob is judged by its last finished Job, and by those that still run. Returns a failed pod of each."""
     top, pods, jobs = workload.top, workload.pods, workload.jobs
     if top.spec.suspend:

@@ -25,7 +25,7 @@ from kube.controllers.disruption.budget import (
     format_selector_like_go,
     needs_expected_pod_count,
 )
-from kube.controllers.disruption.scale import OWNERS, ExpectedScaleFinder, NoScaleError
+from kube.controllers.disruption.scale import OWNERS, ExpectedScaleFinder, UnknownScaleError
 from kube.controllers.framework.interface import (
     Environment,
     InvalidObjectError,
@@ -117,7 +117,7 @@ class DisruptionController:
         )
         try:
             return Result(await self._sync_pdb(budget))
-        except (NoScaleError, SelectorError, InvalidObjectError) as error:
+        except (UnknownScaleError, SelectorError, InvalidObjectError) as error:
             await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
             return Result()
         except ApiError as error:
@@ -154,7 +154,7 @@ class DisruptionController:
         """Returns the expected pod count. Raises ApiError or NoScaleError."""
         try:
             expected, unmanaged = await self._scale.get_expected_scale(pods)
-        except (ApiError, NoScaleError) as error:
+        except (ApiError, UnknownScaleError) as error:
             message = f"Failed to calculate the number of expected pods: {error}"
             self._recorder.event(budget, WARNING, "CalculateExpectedPodCountFailed", message)
             raise

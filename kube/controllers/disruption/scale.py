@@ -22,7 +22,7 @@ OWNERS: Final[dict[tuple[str, str], type[Any]]] = {
 }
 
 
-class NoScaleError(Exception):
+class UnknownScaleError(Exception):
     """Raised when the number of pods that a PodDisruptionBudget expects cannot be determined."""
 
 
@@ -46,7 +46,7 @@ class ExpectedScaleFinder:
                 seen.add(owner.uid)
                 found = await self._get_owner_scale(owner, pod.metadata.namespace)
                 if found is None:
-                    raise NoScaleError(f'found no controllers for pod "{pod.metadata.name}"')
+                    raise UnknownScaleError(f'found no controllers for pod "{pod.metadata.name}"')
                 scales.update([found])
         return sum(scales.values()), unmanaged
 
@@ -72,10 +72,12 @@ class ExpectedScaleFinder:
         """Reads the owner's ``scale`` subresource, which also works for custom resources."""
         resource = self._client.resources.by_api_version(reference.api_version, reference.kind)
         if resource is None:
-            raise NoScaleError(f'no matches for kind "{reference.kind}" in version "{reference.api_version}"')
+            raise UnknownScaleError(
+                f'no matches for kind "{reference.kind}" in version "{reference.api_version}"'
+            )
         if resource.subresource("scale") is None:
             name = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
-            raise NoScaleError(f"{name} does not implement the scale subresource")
+            raise UnknownScaleError(f"{name} does not implement the scale subresource")
         with ignoring_errors(is_not_found):
             scale = await self._client.get_subresource(resource, reference.name, "scale", namespace=namespace)
             if scale.metadata.uid == reference.uid:

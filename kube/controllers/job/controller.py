@@ -40,7 +40,7 @@ from kube.controllers.job.conditions import (
     is_finished,
     new_job_condition,
 )
-from kube.controllers.job.decision import PodActions, decide_pod_actions, desired_active_pod_count
+from kube.controllers.job.decision import JobActions, decide_pod_actions, desired_active_pod_count
 from kube.controllers.job.metrics import JobMetrics, SyncOutcome
 from kube.controllers.job.observation import FINALIZER, ObservedJobState, has_tracking_finalizer, observe_job
 from kube.controllers.job.tracking import (
@@ -214,7 +214,7 @@ class JobController:
         """Creates or deletes pods until the desired number is active, and checks whether enough have succeeded."""
         job, now = seen.job, self._environment.now()
         managed = job.metadata.deletion_timestamp is None
-        decision = PodActions()
+        decision = JobActions()
         if managed:
             decision = decide_pod_actions(seen, now)
             sync.action = decision.action
@@ -229,7 +229,7 @@ class JobController:
         return status, None, error, shortest_delay(decision.wait, seen.deadline)
 
     async def _apply_pod_actions(
-        self, seen: ObservedJobState, decision: PodActions
+        self, seen: ObservedJobState, decision: JobActions
     ) -> tuple[JobStatus, Exception | None]:
         job = seen.job
         if decision.delete:

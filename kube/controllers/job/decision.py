@@ -33,7 +33,7 @@ from kube.controllers.job.observation import (
 from kube.controllers.job.policies import match_pod_failure_policy
 
 
-class PodActions(Struct, frozen=True):
+class JobActions(Struct, frozen=True):
     """The next actions for a Job. Pods are either created or deleted, never both."""
 
     create: tuple[Pod, ...] = ()
@@ -59,28 +59,28 @@ def desired_active_pod_count(seen: ObservedJobState) -> int:
     return max(0, min(parallelism, spec.completions - seen.succeeded))
 
 
-def decide_pod_actions(seen: ObservedJobState, now: float) -> PodActions:
+def decide_pod_actions(seen: ObservedJobState, now: float) -> JobActions:
     if seen.job.spec.suspend:
-        return PodActions(delete=tuple(_select_pods_to_remove(seen, len(seen.active), now)))
+        return JobActions(delete=tuple(_select_pods_to_remove(seen, len(seen.active), now)))
     wanted = desired_active_pod_count(seen)
     excess = _select_pods_to_remove(seen, max(0, len(seen.active) - wanted), now)[:BURST]
     if excess:
-        return PodActions(delete=tuple(excess))
+        return JobActions(delete=tuple(excess))
     held = seen.terminating if waits_for_pod_termination(seen.job) else 0
     missing = wanted - held - len(seen.active)
-    decision = _plan_pod_creation(seen, min(missing, BURST), now) if missing > 0 else PodActions()
+    decision = _plan_pod_creation(seen, min(missing, BURST), now) if missing > 0 else JobActions()
     track = tuple(pod for pod in seen.active if not has_tracking_finalizer(pod))
     return replace(decision, track=track) if track else decision
 
 
-def _plan_pod_creation(seen: ObservedJobState, count: int, now: float) -> PodActions:
+def _plan_pod_creation(seen: ObservedJobState, count: int, now: float) -> JobActions:
     job = seen.job
     per_index = job.spec.backoff_limit_per_index is not None
     wait = 0.0 if per_index else seen.backoff.remaining_seconds(now)
     if wait > 0:
-        return PodActions(wait=wait)
+        return JobActions(wait=wait)
     if not is_indexed_job(job):
-        return PodActions(
+        return JobActions(
             create=(_add_tracking_finalizer(pod_from_template(job.spec.template, job)),) * count
         )
     indexes = _first_pending_completion_indexes(seen, count)
@@ -88,8 +88,8 @@ def _plan_pod_creation(seen: ObservedJobState, count: int, now: float) -> PodAct
         waits = {index: remaining_index_backoff(seen.replaced.get(index), now) for index in indexes}
         indexes = [index for index in indexes if waits[index] <= 0]
         if not indexes and waits:
-            return PodActions(wait=min(waits.values()))
-    return PodActions(create=tuple(_build_indexed_pod(seen, index) for index in indexes))
+            return JobActions(wait=min(waits.values()))
+    return JobActions(create=tuple(_build_indexed_pod(seen, index) for index in indexes))
 
 
 def _first_pending_completion_indexes(seen: ObservedJobState, count: int) -> list[int]:

@@ -10,7 +10,7 @@ from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.extras import build_pip_install_command
 from kube.base.on_demand import LazyModule, cached_property
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN
 from kube.controllers.kwok.cel_functions import build_cel_functions, convert_quantities
@@ -22,7 +22,7 @@ else:
     jq = LazyModule("jq")
 
 
-class ExpressionError(ValueError):
+class StageExpressionError(ValueError):
     """An expression cannot be compiled."""
 
 
@@ -57,9 +57,9 @@ def _compile_jq(expression: str) -> Any:
     try:
         return jq.compile(expression)
     except ModuleNotFoundError:
-        raise ExpressionError(f"Stages need the package jq: {build_pip_install_command('jq')}") from None
+        raise StageExpressionError(f"Stages need the package jq: {build_pip_install_command('jq')}") from None
     except ValueError as error:
-        raise ExpressionError(f"{expression}: {error}") from None
+        raise StageExpressionError(f"{expression}: {error}") from None
 
 
 class CelEvaluator:
@@ -74,7 +74,7 @@ class CelEvaluator:
         try:
             self._program(expression)
         except CompileError as error:
-            raise ExpressionError(str(error)) from None
+            raise StageExpressionError(str(error)) from None
 
     def evaluate(self, expression: str, tree: Mapping[str, Any]) -> Any:
         """Evaluates the expression with ``tree`` as ``self``. Raises EvaluationError if it fails."""
@@ -83,8 +83,8 @@ class CelEvaluator:
         return self._program(expression).evaluate({"self": tree})[0]
 
     @cached_property
-    def _environment(self) -> Environment:
-        return Environment({"self": DYN}, functions=build_cel_functions(self._now, self._rng))
+    def _environment(self) -> CelEnvironment:
+        return CelEnvironment({"self": DYN}, functions=build_cel_functions(self._now, self._rng))
 
     def _compile(self, expression: str) -> Any:
         return self._environment.compile(expression)

@@ -20,7 +20,7 @@ from kube.apimachinery.quantity import NANO, QuantityError, parse_quantity
 from kube.apimachinery.serializer import encode, ensure_decoder
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError, EvaluationError
 from kube.cel.types import DYN
 from kube.controllers.kwok.cel_functions import build_cel_functions, convert_quantities
@@ -70,7 +70,7 @@ class ResourceUsageEvaluator:
     def __init__(self, now: Callable[[], float], rng: SeededRandom) -> None:
         variables = dict.fromkeys(("pod", "node", "container"), DYN)
         self._program = memoize(_CACHE_SIZE)(
-            Environment(variables, functions=build_cel_functions(now, rng)).compile
+            CelEnvironment(variables, functions=build_cel_functions(now, rng)).compile
         )
         self._of_pods: dict[tuple[str, str], UsageSpec] = {}
         self._of_cluster: tuple[UsageSpec, ...] = ()

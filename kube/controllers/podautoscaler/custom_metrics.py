@@ -11,7 +11,7 @@ from kube.api.resources.extension import CUSTOM_METRICS, EXTERNAL_METRICS, Metri
 from kube.api.types.autoscaling_v2 import CrossVersionObjectReference, MetricIdentifier
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.labels import SelectorError, from_label_selector
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.client.typed import TypedClient
 from kube.controllers.podautoscaler.metrics import (
     NOT_SERVED_MESSAGE,
@@ -98,7 +98,7 @@ async def _query_custom_metrics(
 async def _list_metric_values(
     client: TypedClient, resource: MetricValues, namespace: str, options: RequestOptions
 ) -> Sequence[Any]:
-    request = Request(
+    request = ApiRequest(
         verb="list",
         resource=resource,
         namespace=namespace,

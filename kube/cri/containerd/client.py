@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kube.base.extras import build_pip_install_command
 from kube.cri.containerd.messages import encode_positional_protobuf_message
-from kube.cri.interface import NotFoundError, RuntimeServiceError
+from kube.cri.interface import RuntimeNotFoundError, RuntimeServiceError
 
 try:
     import grpc
@@ -43,7 +43,7 @@ class CRICallError(RuntimeServiceError):
         self.detail = detail
 
 
-class CRIObjectNotFoundError(CRICallError, NotFoundError):
+class CRIObjectNotFoundError(CRICallError, RuntimeNotFoundError):
     """The runtime has no such sandbox, container or image."""
 
 

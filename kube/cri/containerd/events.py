@@ -9,21 +9,21 @@ from typing import Final
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.cri.containerd.client import ContainerdClient, CRICallError
-from kube.cri.containerd.fields import Container
+from kube.cri.containerd.fields import ListedContainer
 from kube.cri.containerd.messages import decode, decode_first_protobuf_field
-from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
+from kube.cri.interface import ContainerEvent, ContainerEventType, ContainerState, EventListener
 
 POD_UID: Final = "io.kubernetes.pod.uid"
 """The label with which the kubelet marks the containers of a pod."""
 RELIST_SECONDS: Final = 1.0
 
 _EVENT_TYPE_BY_STATE: Final = {
-    ContainerState.CREATED: EventType.CREATED,
-    ContainerState.RUNNING: EventType.STARTED,
-    ContainerState.EXITED: EventType.STOPPED,
-    ContainerState.UNKNOWN: EventType.STOPPED,
+    ContainerState.CREATED: ContainerEventType.CREATED,
+    ContainerState.RUNNING: ContainerEventType.STARTED,
+    ContainerState.EXITED: ContainerEventType.STOPPED,
+    ContainerState.UNKNOWN: ContainerEventType.STOPPED,
 }
-Known = dict[str, tuple[str, EventType]]
+Known = dict[str, tuple[str, ContainerEventType]]
 """Maps the ID of each existing container to its pod's UID and its last event type."""
 
 
@@ -57,7 +57,7 @@ class ContainerEvents:
                 if has_events:
                     async for message in self._client.stream("RuntimeService/GetContainerEvents"):
                         event = decode(ContainerEvent, message)
-                        if event.type is EventType.DELETED:
+                        if event.type is ContainerEventType.DELETED:
                             known.pop(event.container_id, None)
                         else:
                             known[event.container_id] = event.pod_uid, event.type
@@ -70,7 +70,7 @@ class ContainerEvents:
         response = await self._client.call("RuntimeService/ListContainers")
         return {
             each.id: (each.labels.get(POD_UID, ""), _EVENT_TYPE_BY_STATE[each.state])
-            for each in decode_first_protobuf_field(tuple[Container, ...], response)
+            for each in decode_first_protobuf_field(tuple[ListedContainer, ...], response)
         }
 
     def _emit_state_change_events(self, known: Known, found: Known) -> Known:
@@ -83,7 +83,7 @@ class ContainerEvents:
                 self._notify_listener(ContainerEvent(type_, container_id, pod_uid, now))
         for container_id, (pod_uid, _) in known.items():
             if container_id not in found:
-                self._notify_listener(ContainerEvent(EventType.DELETED, container_id, pod_uid, now))
+                self._notify_listener(ContainerEvent(ContainerEventType.DELETED, container_id, pod_uid, now))
         return found
 
     def _notify_listener(self, event: ContainerEvent) -> None:

@@ -44,7 +44,7 @@ class PodSandbox(msgspec.Struct, frozen=True):
     created_at: float
 
 
-class Container(msgspec.Struct, frozen=True):
+class ListedContainer(msgspec.Struct, frozen=True):
     """A container as returned by ListContainers."""
 
     id: str
@@ -65,7 +65,7 @@ FIELDS: Final[Mapping[type[msgspec.Struct], str]] = {
     StatusResponse: "handlers=3",
     interface.RuntimeHandler: "name=1 recursive_read_only_mounts=2.1 user_namespaces=2.2",
     PodSandbox: "id=1 uid=2.2 created_at=4",
-    Container: "id=1 state=6 created_at=7 labels=8",
+    ListedContainer: "id=1 state=6 created_at=7 labels=8",
     interface.PodSandboxConfig: "name=1.1 uid=1.2 namespace=1.3 attempt=1.4 hostname=2 log_directory=3 dns_config=4 "
     "port_mappings=5 labels=6 annotations=7 linux=8",
     interface.PodSandboxStatus: "id=1 uid=2.2 attempt=2.4 state=3 created_at=4 ips=5.1,5.2.1",
@@ -86,7 +86,7 @@ FIELDS: Final[Mapping[type[msgspec.Struct], str]] = {
     "major_page_faults=7",
     stats.NetworkInterfaceUsage: "name=1 rx_bytes=2 rx_errors=3 tx_bytes=4 tx_errors=5",
     stats.FilesystemUsage: "timestamp=1 mountpoint=2.1 used_bytes=3 inodes_used=4",
-    stats.ContainerStats: "id=1.1 name=1.2.1 attempt=1.2.2 cpu=2 memory=3 writable_layer=4",
+    stats.RuntimeContainerStats: "id=1.1 name=1.2.1 attempt=1.2.2 cpu=2 memory=3 writable_layer=4",
     stats.PodSandboxStats: "id=1.1 uid=1.2.2 cpu=2.1 memory=2.2 network=2.3 process_count=2.4.2 containers=2.5",
 }
 

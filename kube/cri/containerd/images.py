@@ -6,7 +6,7 @@ from contextlib import suppress
 from kube.apimachinery.gofmt import quote
 from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.messages import decode, decode_first_protobuf_field
-from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
+from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeNotFoundError, RuntimeServiceError
 from kube.cri.stats import ImageFsInfo
 
 
@@ -47,7 +47,7 @@ class CRIImages:
         return images
 
     async def remove_image(self, spec: ImageSpec) -> None:
-        with suppress(NotFoundError):
+        with suppress(RuntimeNotFoundError):
             await self._client.call("ImageService/RemoveImage", spec)
 
     async def image_fs_info(self) -> ImageFsInfo:

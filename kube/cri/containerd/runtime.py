@@ -17,7 +17,7 @@ from kube.base.unpatched import asyncio
 from kube.cri.containerd.client import REQUEST_SECONDS, ContainerdClient, CRICallError
 from kube.cri.containerd.events import POD_UID, ContainerEvents
 from kube.cri.containerd.fields import (
-    Container,
+    ListedContainer,
     PodSandbox,
     RuntimeCondition,
     StatusResponse,
@@ -35,11 +35,11 @@ from kube.cri.interface import (
     EventListener,
     ExecSyncResponse,
     ExecTimeoutError,
-    NotFoundError,
     PodSandboxConfig,
     PodSandboxStatus,
     PodStatus,
     RuntimeHandler,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     require_user_namespace_support,
 )
@@ -154,11 +154,11 @@ class CRIRuntime:
         return sandbox_id
 
     async def stop_pod_sandbox(self, sandbox_id: str) -> None:
-        with suppress(NotFoundError):
+        with suppress(RuntimeNotFoundError):
             await self._call_cri_method("StopPodSandbox", sandbox_id)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
-        with suppress(NotFoundError):
+        with suppress(RuntimeNotFoundError):
             await self._call_cri_method("RemovePodSandbox", sandbox_id)
         self.sandboxes = {uid: each for uid, each in self.sandboxes.items() if each != sandbox_id}
         for container_id in [key for key, each in self._sandbox_of.items() if each == sandbox_id]:
@@ -177,7 +177,9 @@ class CRIRuntime:
             self._call_cri_method("PodSandboxStatus", sandbox_id),
             self._call_cri_method("ListContainers", selected),
         )
-        listed: tuple[Container, ...] = decode_first_protobuf_field(tuple[Container, ...], response)
+        listed: tuple[ListedContainer, ...] = decode_first_protobuf_field(
+            tuple[ListedContainer, ...], response
+        )
         self._sandbox_of.update(dict.fromkeys([each.id for each in listed], sandbox_id))
         statuses = await asyncio.gather(*[self._container_status(each.id) for each in listed])
         containers = [each for each in statuses if each is not None]
@@ -190,7 +192,7 @@ class CRIRuntime:
         """Returns the container's status, or None if it has been removed."""
         try:
             response = await self._call_cri_method("ContainerStatus", container_id)
-        except NotFoundError:
+        except RuntimeNotFoundError:
             self._forget_container(container_id)
             return None
         status: ContainerStatus = decode_first_protobuf_field(ContainerStatus, response)
@@ -224,13 +226,13 @@ class CRIRuntime:
             await self._call_cri_method("StartContainer", container_id)
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI defines this parameter
-        with suppress(NotFoundError):
+        with suppress(RuntimeNotFoundError):
             await self._call_cri_method(
                 "StopContainer", container_id, ceil(timeout), seconds=REQUEST_SECONDS + timeout
             )
 
     async def remove_container(self, container_id: str) -> None:
-        with suppress(NotFoundError):
+        with suppress(RuntimeNotFoundError):
             await self._call_cri_method("RemoveContainer", container_id)
         self._forget_container(container_id)
 

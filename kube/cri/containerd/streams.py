@@ -15,7 +15,7 @@ from kube.base.unpatched import asyncio
 from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import decode_first_protobuf_field
 from kube.cri.containerd.runtime import CRIRuntime
-from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
+from kube.cri.interface import ContainerState, RuntimeNotFoundError, RuntimeServiceError
 from kube.cri.log_file import ContainerLogFile
 from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import (
@@ -50,7 +50,7 @@ class CRIStreams:
     def container_log(self, container_id: str) -> ContainerLog:
         containers = self._runtime.containers
         if container_id not in containers:
-            raise NotFoundError(f"there is no container {container_id}")
+            raise RuntimeNotFoundError(f"there is no container {container_id}")
 
         def is_running() -> bool:
             status = containers.get(container_id)
@@ -83,7 +83,7 @@ class CRIStreams:
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
         sandbox = (await self._runtime.pod_status(pod_uid)).sandbox
         if sandbox is None:
-            raise NotFoundError(f"there is no sandbox of pod {pod_uid}")
+            raise RuntimeNotFoundError(f"there is no sandbox of pod {pod_uid}")
         return await self._relay.get_local_address(
             sandbox.ips[0] if sandbox.ips else "127.0.0.1", port, pod_uid
         )
@@ -95,7 +95,7 @@ class CRIStreams:
         """Connects to a port of the pod. If nothing listens there, the returned reader raises RuntimeServiceError."""
         sandbox_id = self._runtime.sandboxes.get(pod_uid)
         if sandbox_id is None:
-            raise NotFoundError(f"there is no sandbox of pod {pod_uid}")
+            raise RuntimeNotFoundError(f"there is no sandbox of pod {pod_uid}")
         response = await self._client.call("RuntimeService/PortForward", sandbox_id, [port])
         ours, theirs = socket.socketpair()
         reader, writer = await open_connection(sock=ours)

@@ -20,7 +20,7 @@ _CHALLENGE_PARAMETER_PATTERN: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))
 _MAX_TOKEN_RESPONSE_BYTES: Final = 1024 * 1024
 
 
-class AccessDeniedError(ImageError):
+class RegistryAccessDeniedError(ImageError):
     """The registry rejected the credentials, or it requires credentials and the request was anonymous."""
 
     def __init__(self, reason: str) -> None:
@@ -55,7 +55,7 @@ async def get_authorization_header(
     """
     if challenge.scheme == "basic":
         if not auth.username or not auth.password:
-            raise AccessDeniedError("authorization failed: no basic auth credentials")
+            raise RegistryAccessDeniedError("authorization failed: no basic auth credentials")
         return _basic_auth_header(auth)
     if auth.registry_token:
         return f"Bearer {auth.registry_token}"

@@ -5,11 +5,15 @@ from collections.abc import Mapping
 import aiohttp
 from yarl import URL
 
-from kube.cri.images.authentication import AccessDeniedError, get_authorization_header, parse_challenge
+from kube.cri.images.authentication import (
+    RegistryAccessDeniedError,
+    get_authorization_header,
+    parse_challenge,
+)
 from kube.cri.images.requests import (
     MAX_REDIRECTS,
-    ConnectionDroppedError,
     NetworkError,
+    NoResponseError,
     Origin,
     RegistryHTTPClient,
     get_url_origin,
@@ -50,7 +54,7 @@ class RegistryRepositoryEndpoint:
             response.release()
             if asking in answered:
                 reason = challenge.parameters["error"]
-                raise AccessDeniedError(f"server message: {reason}: authorization failed")
+                raise RegistryAccessDeniedError(f"server message: {reason}: authorization failed")
             answered.add(asking)
             sent = response.request_info.headers.get("Authorization")
             if self._logins.get(asking) == sent:  # fetch a new token, unless a concurrent request already did
@@ -83,7 +87,7 @@ class RegistryRepositoryEndpoint:
                 return response
             async with response:
                 failure: Exception = await self._sender.error_from_response(response)
-        except ConnectionDroppedError as error:
+        except NoResponseError as error:
             failure = error
         secure = self.root.with_scheme("https")
         try:

@@ -50,7 +50,7 @@ class NetworkError(ImageError):
     """The registry is unreachable, possibly only temporarily."""
 
 
-class ConnectionDroppedError(NetworkError):
+class NoResponseError(NetworkError):
     """The server accepted the connection but sent no HTTP response."""
 
 
@@ -92,7 +92,7 @@ class RegistryHTTPClient:
         last, patience = 0, _MAX_RETRY_WAIT
         for attempt in range(_RETRIES if retry else 0):
             pause = _RETRY_BACKOFF.delay(attempt)
-            with suppress(ConnectionDroppedError):
+            with suppress(NoResponseError):
                 response = await self._follow_redirects(method, url, headers, logins, form)
                 asked = self._parse_retry_after(response)
                 pause = max(pause, asked)
@@ -237,7 +237,7 @@ def _classify_error(error: Exception) -> type[ImageError]:
         error, aiohttp.ClientConnectorError | aiohttp.ClientHttpProxyError | TimeoutError | SocksError
     ):
         return NetworkError
-    return ConnectionDroppedError
+    return NoResponseError
 
 
 def _tls_error_hint(failure: str) -> str:

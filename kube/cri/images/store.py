@@ -33,7 +33,7 @@ from kube.cri.images.installation import (
 )
 from kube.cri.images.layers import delete_directories
 from kube.cri.images.registry import Repository, open_repository
-from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
+from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeNotFoundError, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
@@ -81,7 +81,7 @@ class ImageStore:
             with _convert_errors_to_cri_errors(f'failed to hold image "{image_id}"'):
                 record = await asyncio.to_thread(self._folder.pin_image_layers, record.id, holder)
         if record is None:
-            raise NotFoundError(f'image "{image_id}": not found')
+            raise RuntimeNotFoundError(f'image "{image_id}": not found')
         return ImageRoot(
             record.config,
             # overlayfs rejects duplicate directories. Keep only the topmost copy of a layer, which hides the

@@ -19,7 +19,7 @@ from kube.cri.network.nftables import Chain, NftablesSet, Table
 from kube.cri.network.policy_rules import (
     ADDRESS_TYPES,
     AddressSet,
-    CompiledPolicy,
+    CompiledNetworkPolicy,
     Direction,
     Family,
     NetworkPolicyPodInfo,
@@ -56,7 +56,7 @@ class NetworkPolicyTableBuilder:
         called.
         """
         self._namespaces: dict[str, Mapping[str, str]] = {}
-        self._policies: dict[str, dict[str, CompiledPolicy]] = {}
+        self._policies: dict[str, dict[str, CompiledNetworkPolicy]] = {}
         self._members: dict[AddressSet, dict[Key, tuple[str, ...]]] = {}
         self._sets: dict[AddressSet, NftablesSet] = {}
         self._chains: dict[Key, dict[str, Chain]] = {}

@@ -6,10 +6,10 @@ from typing import Final
 from kube.api.types.core_v1 import Namespace, Pod
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.cri.network.policy_rules import (
-    CompiledPolicy,
+    CompiledNetworkPolicy,
     Direction,
     NetworkPolicyPodInfo,
-    Peer,
+    PolicyPeer,
     compile_network_policy,
     to_network_policy_pod_info,
 )
@@ -23,19 +23,21 @@ _DNS_POD: Final = NetworkPolicyPodInfo(
 class PolicyEvaluator:
     def __init__(self) -> None:
         self._namespace_labels: dict[str, Mapping[str, str]] = {}
-        self._policies: dict[str, dict[str, CompiledPolicy]] = {}
+        self._policies: dict[str, dict[str, CompiledNetworkPolicy]] = {}
 
     @property
     def has_policies(self) -> bool:
         return any(self._policies.values())
 
-    def build_peer(self, ip: str, pod: Pod | None) -> Peer:
+    def build_peer(self, ip: str, pod: Pod | None) -> PolicyPeer:
         if pod is None:
-            return Peer(ip, None, {})
+            return PolicyPeer(ip, None, {})
         labels = self._namespace_labels.get(pod.metadata.namespace, {})
-        return Peer(ip, to_network_policy_pod_info(pod, (ip,)), labels)
+        return PolicyPeer(ip, to_network_policy_pod_info(pod, (ip,)), labels)
 
-    def explain_denial(self, client: Peer, server: Peer, port: int, *, source: str, target: str) -> str:
+    def explain_denial(
+        self, client: PolicyPeer, server: PolicyPeer, port: int, *, source: str, target: str
+    ) -> str:
         """Returns why a TCP connection is denied, or "". ``source`` and ``target`` name the peers in that text."""
         if names := self._find_denying_policies("egress", client, server, "TCP", port):
             return f"NetworkPolicy {names} denies the egress from {source} to port {port} of {target}"
@@ -43,13 +45,13 @@ class PolicyEvaluator:
             return f"NetworkPolicy {names} denies the ingress to port {port} of {target}"
         return ""
 
-    def explain_dns_denial(self, client: Peer) -> str:
-        server = Peer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
+    def explain_dns_denial(self, client: PolicyPeer) -> str:
+        server = PolicyPeer(_DNS_POD.ips[0], _DNS_POD, self._namespace_labels.get(_DNS_POD.namespace, {}))
         names = self._find_denying_policies("egress", client, server, "UDP", 53)
         return names and f"NetworkPolicy {names} denies the egress to cluster DNS: allow UDP port 53"
 
     def _find_denying_policies(
-        self, direction: Direction, client: Peer, server: Peer, protocol: str, port: int
+        self, direction: Direction, client: PolicyPeer, server: PolicyPeer, protocol: str, port: int
     ) -> str:
         pod = client.pod if direction == "egress" else server.pod
         if pod is None:

@@ -109,7 +109,7 @@ class NamedPortSet(msgspec.Struct, frozen=True):
 AddressSet = PeerIPSet | NamedPortSet
 
 
-class Peer(msgspec.Struct, frozen=True):
+class PolicyPeer(msgspec.Struct, frozen=True):
     """One end of a connection. ``pod`` is None if it is not a pod."""
 
     ip: str
@@ -131,13 +131,13 @@ class NftMatch(msgspec.Struct, frozen=True):
     protocol: str = ""
     port_ranges: tuple[tuple[int, int], ...] = ()
 
-    def matches_peer(self, peer: Peer) -> bool:
+    def matches_peer(self, peer: PolicyPeer) -> bool:
         if self.networks:
             is_inside, *exceptions = (ipaddress.ip_address(peer.ip) in each for each in self.networks)
             return is_inside and not any(exceptions)
         return all(peer.ip in peer.get_set_elements(each) for each in self.sets)
 
-    def matches_port(self, server: Peer, protocol: str, port: int) -> bool:
+    def matches_port(self, server: PolicyPeer, protocol: str, port: int) -> bool:
         if self.protocol not in ("", protocol):
             return False
         if self.port_ranges:
@@ -148,7 +148,7 @@ class NftMatch(msgspec.Struct, frozen=True):
 MATCH_ALL_TRAFFIC: Final = (NftMatch(),)
 
 
-class CompiledPolicy(msgspec.Struct, frozen=True):
+class CompiledNetworkPolicy(msgspec.Struct, frozen=True):
     """A NetworkPolicy compiled to nftables rules. ``rules`` has an entry for each direction (ingress or
     egress) that the policy restricts.
     """
@@ -159,7 +159,9 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
     matches: Mapping[Direction, Sequence[tuple[NftMatch, NftMatch]]]
     """The peer and the port of each rule."""
 
-    def allows(self, direction: Direction, client: Peer, server: Peer, protocol: str, port: int) -> bool:
+    def allows(
+        self, direction: Direction, client: PolicyPeer, server: PolicyPeer, protocol: str, port: int
+    ) -> bool:
         """Evaluates the rules for a new connection, on a network that has no nftables."""
         other = client if direction == "ingress" else server
         return any(
@@ -168,7 +170,7 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
         )
 
 
-def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
+def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledNetworkPolicy:
     """Compiles a policy into nftables ``accept`` rules for the given IP families.
 
     Invalid peers and ports are skipped, so they allow no traffic. Passing them to nftables would make it
@@ -194,7 +196,9 @@ def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) 
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
                         matches[direction].append((peer, port))
         rules[direction] = tuple(texts)
-    return CompiledPolicy(parse_selector_or_match_nothing(spec.pod_selector), rules, tuple(sets), matches)
+    return CompiledNetworkPolicy(
+        parse_selector_or_match_nothing(spec.pod_selector), rules, tuple(sets), matches
+    )
 
 
 def _compile_peers(

@@ -9,7 +9,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.host import cgroups as host
 from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.interface import ContainerStatus
-from kube.cri.stats import ContainerStats, CpuUsage, DiskIo, MemoryUsage, PsiData, PsiStats, SwapUsage
+from kube.cri.stats import CpuUsage, DiskIo, MemoryUsage, PsiData, PsiStats, RuntimeContainerStats, SwapUsage
 
 _BLOCK_DEVICES_DIR: Final = Path("/sys/dev/block")
 _IO_COUNTER_NAMES: Final = ("reads", "writes", "read_bytes", "written_bytes")
@@ -26,8 +26,8 @@ def count_oom_kills(cgroup: str) -> int:
     return _read_key_values("memory", cgroup, file).get("oom_kill", 0)
 
 
-def read_container_stats(cgroup: str, status: ContainerStatus, now: float) -> ContainerStats:
-    return ContainerStats(
+def read_container_stats(cgroup: str, status: ContainerStatus, now: float) -> RuntimeContainerStats:
+    return RuntimeContainerStats(
         id=status.id,
         name=status.name,
         attempt=status.attempt,

@@ -16,8 +16,8 @@ from kube.cri.interface import (
     ContainerConfig,
     ContainerState,
     ExecSyncResponse,
-    NotFoundError,
     PodSandboxConfig,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -46,7 +46,7 @@ _UNKNOWN_EXIT: Final = 255
 _START_ERROR: Final = 128
 
 
-class ContainerManager:
+class OciContainerManager:
     """The containers of one node.
 
     - ``engines``: crun or runc, by runtime handler name ("" is the default).
@@ -134,7 +134,7 @@ class ContainerManager:
         """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:
-            raise NotFoundError(f"there is no container {container_id}")
+            raise RuntimeNotFoundError(f"there is no container {container_id}")
         return container
 
     def records_for_sandboxes(self, sandbox_ids: Collection[str]) -> tuple[ContainerRecord, ...]:
@@ -161,7 +161,7 @@ class ContainerManager:
     ) -> str:
         sandbox = self._sandboxes.get(sandbox_id)
         if sandbox is None or sandbox.status.state is not SandboxState.READY:
-            raise NotFoundError(f"there is no sandbox {sandbox_id} that is ready")
+            raise RuntimeNotFoundError(f"there is no sandbox {sandbox_id} that is ready")
         container_id = self._new_id()
         folder = self.folder / container_id
         target = config.linux.security_context.namespace_options.target_id

@@ -120,7 +120,7 @@ async def mount_host_rootfs(
     python = Path(variables.get("PATH", os.defpath).partition(os.pathsep)[0], "python3")
     code = [*(each for paths in places for each in paths if each.startswith("/")), str(python)]
     mountinfo = Path("/proc/self/mountinfo").read_text()  # noqa: ASYNC240  # procfs does not block
-    plan: host_root.MountPlan = {
+    plan: host_root.HostRootPlan = {
         "mountinfo": mountinfo,
         "disks": list(find_disk_mount_points(mountinfo)),
         "code": [*code, image.working_dir],

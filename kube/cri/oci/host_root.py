@@ -2,7 +2,7 @@
 memory.
 
 This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
-reads a ``MountPlan`` as JSON from stdin.
+reads a ``HostRootPlan`` as JSON from stdin.
 
 A plain overlay of ``/`` does not work in a user namespace, so the script works around two kernel
 restrictions.
@@ -40,7 +40,7 @@ _MNT_DETACH: Final = 2
 _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
 
 
-class MountPlan(TypedDict):
+class HostRootPlan(TypedDict):
     mountinfo: str
     """The host's ``/proc/self/mountinfo``, which does not include the node's own mounts."""
     disks: list[str]
@@ -56,7 +56,7 @@ class MountPlan(TypedDict):
 
 
 class _RootfsBuilder:
-    def __init__(self, bundle: Path, plan: MountPlan) -> None:
+    def __init__(self, bundle: Path, plan: HostRootPlan) -> None:
         self._plan = plan
         self._root = bundle / "rootfs"
         self._scratch = bundle / "upper"

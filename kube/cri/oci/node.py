@@ -22,7 +22,7 @@ from kube.cri.network.pod_network import PodNetwork
 from kube.cri.node_runtime import TEST_CONTAINER_LIMITS, NodeRuntime, NodeRuntimeOptions
 from kube.cri.oci.bundle import get_process_privileges
 from kube.cri.oci.conmon import SEARCH, ConmonExitWatcher
-from kube.cri.oci.containers import ContainerManager
+from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
 from kube.cri.oci.host_images import HostImageService, MountableImageService
 from kube.cri.oci.rootfs import overlay_options_suffix
@@ -55,7 +55,7 @@ class OciNode:
         options: NodeRuntimeOptions,
         images: MountableImageService,
         name: str = "oci",
-        make_containers: Callable[..., ContainerManager] = ContainerManager,
+        make_containers: Callable[..., OciContainerManager] = OciContainerManager,
     ) -> None:
         self._network = options.network
         self._number = options.number

@@ -14,13 +14,13 @@ from kube.cri.images.image_root import ImageRootfsProvider
 from kube.cri.interface import (
     NO_STATUS,
     ContainerEvent,
+    ContainerEventType,
     EventListener,
-    EventType,
-    NotFoundError,
     PodSandboxConfig,
     PodSandboxStatus,
     PodStatus,
     RuntimeHandler,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
     require_user_namespace_support,
@@ -28,7 +28,7 @@ from kube.cri.interface import (
 from kube.cri.machine import MACHINE_STOPPED_MESSAGE, NodeLinuxNamespaces
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.oci import records
-from kube.cri.oci.containers import ContainerManager
+from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
 from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
 from kube.cri.oci.sandbox import SandboxManager, network_namespace
@@ -58,7 +58,7 @@ class OciRuntime:
         rng: SeededRandom,
         *,
         name: str = "oci",
-        make_containers: Callable[..., ContainerManager] = ContainerManager,
+        make_containers: Callable[..., OciContainerManager] = OciContainerManager,
     ) -> None:
         self.name = name
         self.version = ""
@@ -171,7 +171,7 @@ class OciRuntime:
     def _on_exit(self, record: ContainerRecord) -> None:
         if self._listener is not None:
             uid, status = self._sandboxes[record.sandbox_id].config.uid, record.status
-            self._listener(ContainerEvent(EventType.STOPPED, status.id, uid, status.finished_at))
+            self._listener(ContainerEvent(ContainerEventType.STOPPED, status.id, uid, status.finished_at))
 
     def _new_id(self) -> str:
         return f"{self._rng.getrandbits(256):064x}"
@@ -242,7 +242,7 @@ class OciRuntime:
         """
         sandbox_id = (await self.list_pod_sandboxes()).get(pod_uid)
         if sandbox_id is None:
-            raise NotFoundError(f"the pod {pod_uid} has no sandbox")
+            raise RuntimeNotFoundError(f"the pod {pod_uid} has no sandbox")
         return "" if self._sandboxes[sandbox_id].config.host_network else network_namespace(sandbox_id)
 
     # Pods

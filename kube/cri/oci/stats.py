@@ -17,11 +17,11 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import cgroups
 from kube.cri.oci.records import ContainerRecord, SandboxRecord
 from kube.cri.stats import (
-    ContainerStats,
     FilesystemUsage,
     NetworkInterfaceUsage,
     NetworkUsage,
     PodSandboxStats,
+    RuntimeContainerStats,
 )
 
 _DISK_USAGE_CACHE_SECONDS: Final = 60.0
@@ -78,9 +78,9 @@ class StatsReader:
             disks=cgroups.read_disk_io_counters(group),
         )
 
-    def _read_container_stats(self, record: ContainerRecord, now: float) -> ContainerStats:
+    def _read_container_stats(self, record: ContainerRecord, now: float) -> RuntimeContainerStats:
         status = record.status
-        stats = ContainerStats(status.id, status.name, status.attempt)
+        stats = RuntimeContainerStats(status.id, status.name, status.attempt)
         if record.cgroup:
             stats = cgroups.read_container_stats(record.cgroup, status, now)
         usage = self._writable_layer_usage.get(status.id)

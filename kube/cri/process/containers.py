@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images, host_root
-from kube.cri.oci.containers import ContainerManager
+from kube.cri.oci.containers import OciContainerManager
 from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
@@ -33,7 +33,7 @@ from kube.cri.relay import TCPProxy
 from kube.cri.simulated.exec_commands import interpret_command, parse_command
 
 
-class HostProgramContainerManager(ContainerManager):
+class HostProgramContainerManager(OciContainerManager):
     can_map_files = False
 
     def __init__(self, programs: HostProgramRunner, *arguments: Any, **options: Any) -> None:

@@ -21,7 +21,7 @@ from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod, Virtua
 Address = tuple[str, int]
 
 
-class Backend(NamedTuple):
+class PortBackend(NamedTuple):
     """The address that serves a pod's port. ``program`` is None if the cluster did not start that server."""
 
     address: Address
@@ -35,7 +35,7 @@ class HostRecord(NamedTuple):
     ips: Sequence[str] = ()
 
 
-class PodNetwork:
+class LoopbackNetwork:
     """Gives each port of a pod its own port on 127.0.0.1. Subclasses add Services."""
 
     host = LOOPBACK
@@ -147,16 +147,16 @@ class PodNetwork:
             if has_listener(pod.host_ports[port]):
                 self._ports.release(pod.host_ports.pop(port))
 
-    async def find_backend(self, pod: ProgramPod, port: int) -> Backend | None:
+    async def find_backend(self, pod: ProgramPod, port: int) -> PortBackend | None:
         programs = [each for each in pod.programs.values() if each.is_alive]
         # A sidecar may have requested the port only to connect to it.
         programs.sort(key=lambda each: not _declares_port(each, port))
         for program in programs:
             if port in program.requested_ports and port in pod.host_ports:
-                return Backend((LOOPBACK, pod.host_ports[port]), program)
+                return PortBackend((LOOPBACK, pod.host_ports[port]), program)
             if await program.is_listening(port):
-                return Backend((LOOPBACK, port), program)
-        return None if pod.target is None else Backend(pod.target, None)
+                return PortBackend((LOOPBACK, port), program)
+        return None if pod.target is None else PortBackend(pod.target, None)
 
     async def refuses_connections(self, pods: Sequence[Pod], port: int) -> bool:
         """Returns whether one of the pods has refused a connection to the port, and none listens on it now."""

@@ -47,7 +47,7 @@ class _Fields(msgspec.Struct, kw_only=True, rename="camel"):
 
     def __post_init__(self) -> None:
         if "\xa0" in self.command:
-            raise config_files.FieldError("command", _NO_BREAK_SPACE)
+            raise config_files.ConfigFieldError("command", _NO_BREAK_SPACE)
 
 
 class _ListItem(_Fields, kw_only=True):

@@ -23,7 +23,7 @@ from kube.cri.programs.entry_points import build_rule_environment, select_variab
 from kube.cri.programs.hints import explain_failure
 from kube.cri.programs.log import HostProgramContainerLog, Stream
 from kube.cri.programs.log_store import LogStore
-from kube.cri.programs.network import Address, PodNetwork
+from kube.cri.programs.network import Address, LoopbackNetwork
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes.admission import ProcessAdmission
@@ -51,13 +51,13 @@ class HostProgramRunner:
         access: Access,
         wrap_context: Callable[[ContainerContext], object] = lambda context: context,
         *,
-        network: PodNetwork | None = None,
+        network: LoopbackNetwork | None = None,
         directories: PodDirectories | None = None,
         prints_logs: bool = False,
         fits_machine: bool = False,
     ) -> None:
         self.output = ProgramOutput(prints_logs=prints_logs)
-        self.network = network or PodNetwork()
+        self.network = network or LoopbackNetwork()
         self.directories = directories or PodDirectories()
         self.logs = LogStore(self.directories, clock.now, self.output)
         self.admission = ProcessAdmission()

@@ -13,11 +13,11 @@ if TYPE_CHECKING:
     from kube.cri.programs.running import ContainerProcessOrTask
 
 
-class Timer(Protocol):
+class PhaseTimer(Protocol):
     def cancel(self) -> None: ...
 
 
-After = Callable[[float, Callable[[], object]], Timer]
+After = Callable[[float, Callable[[], object]], PhaseTimer]
 """Schedules a callback after a delay in seconds (``kube.base.concurrency.timers.TimerScheduler.call_later``)."""
 
 
@@ -29,7 +29,7 @@ class SimulatedContainer(Struct, eq=False):
     """The behaviour that the container would have without annotations."""
     memory_limit: int = 0
     """The container's memory limit in bytes, or 0 if unlimited."""
-    timer: Timer | None = None
+    timer: PhaseTimer | None = None
     config: ContainerConfig | None = None
     """The container's config, which is stored only if a host program runs for the container."""
     simulated_config: ContainerConfig | None = None

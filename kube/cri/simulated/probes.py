@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock, SteadyWallClock
 from kube.base.on_demand import LazyModule
-from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
+from kube.cri.interface import ContainerState, RuntimeNotFoundError, RuntimeServiceError
 from kube.cri.simulated.behaviour import ALWAYS_TRUE, has_readiness_annotation
 from kube.cri.simulated.pod import SimulatedContainer
 from kube.cri.simulated.runtime import SimulatedRuntime
@@ -31,7 +31,7 @@ class SimulatedProbes:
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
         try:
             container = self._runtime.get_container(container_id)
-        except NotFoundError:
+        except RuntimeNotFoundError:
             return False, "the container is not running"
         if container.status.state is not ContainerState.RUNNING:
             return False, "the container is not running"

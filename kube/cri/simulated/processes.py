@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.unpatched import asyncio
-from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
+from kube.cri.interface import ContainerEvent, ContainerEventType, ContainerState, EventListener
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.pod import After, SimulatedContainer
 
@@ -86,7 +86,7 @@ class SimulatedProcesses:
     ) -> None:
         """Marks a container as exited and emits the STOPPED event."""
         self.mark_exited(container, code, reason, due)
-        self._emit_event(EventType.STOPPED, container)
+        self._emit_event(ContainerEventType.STOPPED, container)
 
     async def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> None:
         """Waits for ``seconds`` or until the container exits."""
@@ -106,7 +106,7 @@ class SimulatedProcesses:
 
     def _start_container_and_notify(self, container: SimulatedContainer) -> None:
         self._start_container_now(container)
-        self._emit_event(EventType.STARTED, container)
+        self._emit_event(ContainerEventType.STARTED, container)
 
     def _start_container_now(self, container: SimulatedContainer) -> None:
         container.timer = None
@@ -116,7 +116,7 @@ class SimulatedProcesses:
         else:
             self.schedule_exit(container)
 
-    def _emit_event(self, type_: EventType, container: SimulatedContainer) -> None:
+    def _emit_event(self, type_: ContainerEventType, container: SimulatedContainer) -> None:
         if self.listener is not None:
             event = ContainerEvent(type_, container.status.id, container.pod.sandbox.uid, self._clock.now())
             self.listener(event)

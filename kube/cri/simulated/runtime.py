@@ -27,11 +27,11 @@ from kube.cri.interface import (
     ContainerStatus,
     EventListener,
     ExecSyncResponse,
-    NotFoundError,
     PodSandboxConfig,
     PodSandboxStatus,
     PodStatus,
     RuntimeHandler,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -253,7 +253,7 @@ class SimulatedRuntime:
     ) -> str:
         pod = self._find_pod_by_sandbox(sandbox_id)
         if pod is None or pod.sandbox.state is SandboxState.NOT_READY:
-            raise NotFoundError(f"no sandbox {sandbox_id} is ready")
+            raise RuntimeNotFoundError(f"no sandbox {sandbox_id} is ready")
         default = self._get_default_behaviour(pod, config)
         behaviour = self._resolve_behaviour(pod, config, default)
         rule = None if self._programs is None else self._programs.find_image_rule(config.image)
@@ -521,7 +521,7 @@ class SimulatedRuntime:
         """Returns a container by ID. Raises NotFoundError."""
         container = self._containers.get(container_id)
         if container is None:
-            raise NotFoundError(f"there is no container {container_id}")
+            raise RuntimeNotFoundError(f"there is no container {container_id}")
         return container
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 from msgspec.structs import asdict, force_setattr
 
-from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.config_files import ConfigFieldError
 from kube.base.durations import Span, unwrap_timedelta
 from kube.cri.simulated.behaviour import PREFIX, validate_annotation_value
 
@@ -100,7 +100,7 @@ class Script(
                 try:
                     validate_annotation_value(key, text)
                 except ValueError as error:
-                    raise FieldError(key, str(error)) from None
+                    raise ConfigFieldError(key, str(error)) from None
                 force_setattr(self, name, text)
 
     @property

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from kube.cri.interface import ContainerState, ContainerStatus
 from kube.cri.simulated.behaviour import ContainerRunBehaviour
 from kube.cri.simulated.pod import SimulatedContainer
-from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
+from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, RuntimeContainerStats
 
 if TYPE_CHECKING:
     from kube.cri.programs.running import ProcessUsage
@@ -39,9 +39,9 @@ def build_sandbox_stats(
     )
 
 
-def _container_stats(status: ContainerStatus, source: UsageSource, now: float) -> ContainerStats:
+def _container_stats(status: ContainerStatus, source: UsageSource, now: float) -> RuntimeContainerStats:
     if source is None:
-        return ContainerStats(status.id, status.name, status.attempt)
+        return RuntimeContainerStats(status.id, status.name, status.attempt)
     if isinstance(source, ContainerRunBehaviour):
         age = max(now - status.started_at, 0.0)
         cpu = CpuUsage(now, int(source.cpu_usage.integral(age)), int(source.cpu_usage.value_at(age)))
@@ -49,7 +49,7 @@ def _container_stats(status: ContainerStatus, source: UsageSource, now: float) -
     else:
         cpu = CpuUsage(source.time, int(source.cpu_seconds * 1e9))
         memory = source.memory_bytes
-    return ContainerStats(
+    return RuntimeContainerStats(
         id=status.id,
         name=status.name,
         attempt=status.attempt,

@@ -30,7 +30,7 @@ class ThrottledWrites(msgspec.Struct, frozen=True, rename="camel"):
     writes_per_second: float
 
 
-class Report(msgspec.Struct, frozen=True, rename="camel"):
+class ControlPlaneReport(msgspec.Struct, frozen=True, rename="camel"):
     """All fields are documented in docs/reference/diagnostics.md."""
 
     health: HealthReport
@@ -76,7 +76,7 @@ class ControlPlaneReporter:
                 self._encoded = msgspec.json.encode(await self._sample())
             return self._encoded
 
-    async def _sample(self) -> Report:
+    async def _sample(self) -> ControlPlaneReport:
         health = await self._monitor.check()
         store = await describe_store(self._store, health)
         now = self._stopwatch()
@@ -90,7 +90,7 @@ class ControlPlaneReporter:
 
         writes, revision = self._backpressure.writes, store.revision
         may_reuse = bool(self._encoded)  # after a pause, the kubelets' figures are out of date
-        return Report(
+        return ControlPlaneReport(
             health=abridge_health(health),
             seconds=round(seconds, 3),
             loop_delay_seconds=round(self._monitor.measure_loop_delay(seconds), 4),

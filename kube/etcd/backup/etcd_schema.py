@@ -24,8 +24,7 @@ import msgspec
 
 from kube.base.wire.protowire import WireError, to_signed
 from kube.etcd.backup.bolt.reader import BoltDatabase, Bucket
-from kube.etcd.backup.bolt.writer import ELEMENTS_PER_YIELD
-from kube.etcd.backup.bolt.writer import Bucket as BucketToWrite
+from kube.etcd.backup.bolt.writer import ELEMENTS_PER_YIELD, BucketToWrite
 from kube.etcd.backup.key_values import (
     decode_key_value,
     decode_protobuf_fields,
@@ -39,7 +38,7 @@ from kube.store.apply import StateSnapshot
 from kube.store.kv import KeyValue
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import NEVER_COMPACTED, KVSnapshot
-from kube.store.raft.messages import ConfState, Snapshot
+from kube.store.raft.messages import ConfState, RaftSnapshot
 
 CLUSTER_VERSION: Final = b"3.5.0"
 KEY: Final = b"key"
@@ -146,7 +145,7 @@ class _LeaseBucket:
 
 
 def build_buckets(
-    snapshot: Snapshot, state: StateSnapshot
+    snapshot: RaftSnapshot, state: StateSnapshot
 ) -> Generator[None, None, tuple[BucketToWrite, ...]]:
     """Returns the buckets of etcd's bbolt database for a snapshot, sorted by name.
 
@@ -190,7 +189,7 @@ def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generat
     return found
 
 
-def _build_meta_bucket_key_values(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
+def _build_meta_bucket_key_values(snapshot: RaftSnapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
     found = [
         (b"confState", _encode_conf_state(snapshot.conf)),
         (b"consistent_index", _UINT64_LAYOUT.pack(snapshot.index)),

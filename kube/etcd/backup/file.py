@@ -25,8 +25,8 @@ from kube.etcd.backup.etcd_schema import (
     read_etcd_state,
 )
 from kube.store.apply import StateMachine, StateSnapshot
-from kube.store.raft.messages import ConfChange, Snapshot
-from kube.store.raft.storage import Storage
+from kube.store.raft.messages import ConfChange, RaftSnapshot
+from kube.store.raft.storage import RaftStorage
 
 BLOCK_BYTES: Final = 512
 """The size of a bbolt file is a multiple of this."""
@@ -68,7 +68,7 @@ class Backup(Struct, frozen=True):
 # ---- Writing
 
 
-def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
+def encode_backup(snapshot: RaftSnapshot) -> Iterator[bytes]:
     """Yields the backup in chunks of at most CHUNK_BYTES. The last chunk ends with the digest.
 
     During slow steps, yields b"" every few milliseconds, so that the caller can do other work.
@@ -111,13 +111,13 @@ def read_backup_size(piece: bytes) -> int:
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
 
-def _get_snapshot_state(snapshot: Snapshot) -> StateSnapshot:
+def _get_snapshot_state(snapshot: RaftSnapshot) -> StateSnapshot:
     if isinstance(snapshot.data, StateSnapshot):
         return snapshot.data
     return StateMachine(lambda: 0.0).snapshot()
 
 
-def rebuild_snapshot_from_storage(storage: Storage) -> Snapshot:
+def rebuild_snapshot_from_storage(storage: RaftStorage) -> RaftSnapshot:
     """Rebuilds a stopped member's state from its snapshot and its entire log. Entries after the member's
     commit index are also applied, because the cluster may have committed them without this member knowing.
     Does blocking I/O.
@@ -130,7 +130,7 @@ def rebuild_snapshot_from_storage(storage: Storage) -> Snapshot:
             machine.apply_membership_change(entry.data)
         elif entry.data is not None:
             machine.apply(entry.data)
-    return Snapshot(last, storage.term(last), snapshot.conf, machine.snapshot())
+    return RaftSnapshot(last, storage.term(last), snapshot.conf, machine.snapshot())
 
 
 # ---- Reading

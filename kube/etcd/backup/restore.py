@@ -14,7 +14,7 @@ from kube.etcd.backup.file import Backup, BackupError
 from kube.store.apply import StateSnapshot
 from kube.store.membership import build_initial_members, cluster_id, compute_member_id
 from kube.store.mvcc.kvstore import KVStore
-from kube.store.raft.messages import ConfState, Snapshot
+from kube.store.raft.messages import ConfState, RaftSnapshot
 from kube.store.wal.directory import restore_store
 
 LAST_REVISION: Final = (1 << 63) - 1
@@ -68,11 +68,11 @@ def bump_revision(backup: Backup, amount: int) -> Backup:
     return Backup(replace(backup.contents, state=state), digest)
 
 
-def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> Snapshot:
+def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: object) -> RaftSnapshot:
     """Returns the first Raft snapshot of a restored store. ``members`` overrides the membership fields of
     ``state``.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     # The backup's data is not in the Raft log. Log index 1 forces the leader to send this snapshot to new
     # members.
-    return Snapshot(1, 1, conf, own)
+    return RaftSnapshot(1, 1, conf, own)

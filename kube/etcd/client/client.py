@@ -20,7 +20,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import Checked, get_logger
 from kube.base.unpatched import asyncio
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.endpoints import Endpoint, EndpointPool
+from kube.etcd.client.endpoints import EndpointPool, MemberEndpoint
 from kube.etcd.client.errors import (
     EMPTY_REQUEST_CONTEXT,
     AccessDeniedError,
@@ -136,7 +136,7 @@ class EtcdClient:
 
     async def call_endpoint(
         self,
-        endpoint: Endpoint,
+        endpoint: MemberEndpoint,
         path: str,
         request: Any,
         asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT,
@@ -165,7 +165,9 @@ class EtcdClient:
         self._validate_and_record_header(response.header, floor, endpoint)
         return response
 
-    async def stream(self, endpoint: Endpoint, path: str, request: Any) -> AsyncGenerator[list[Any], None]:
+    async def stream(
+        self, endpoint: MemberEndpoint, path: str, request: Any
+    ) -> AsyncGenerator[list[Any], None]:
         """Calls a method with many responses, and yields those that have arrived together. Raises StoreError."""
         method = methods_by_path()[path]
         token = await self._get_token(endpoint, path)
@@ -183,19 +185,19 @@ class EtcdClient:
         except GrpcError as error:
             raise self._handle_rpc_error(error, EMPTY_REQUEST_CONTEXT, endpoint, token) from None
 
-    async def _get_token(self, endpoint: Endpoint, path: str) -> str:
+    async def _get_token(self, endpoint: MemberEndpoint, path: str) -> str:
         """Logs in if necessary. Returns an empty string if the call needs no token. Raises StoreError."""
         if not self.config.user or path == _AUTHENTICATE:
             return ""
         return await self._login.get_token(partial(self._authenticate, endpoint))
 
-    async def _authenticate(self, endpoint: Endpoint) -> str:
+    async def _authenticate(self, endpoint: MemberEndpoint) -> str:
         request = messages.AuthenticateRequest(name=self.config.user, password=self.config.password)
         token: str = (await self.call_endpoint(endpoint, _AUTHENTICATE, request)).token
         return token
 
     def _handle_rpc_error(
-        self, error: GrpcError, asked: RequestErrorContext, endpoint: Endpoint, token: str
+        self, error: GrpcError, asked: RequestErrorContext, endpoint: MemberEndpoint, token: str
     ) -> StoreError:
         """Converts a gRPC status to a StoreError, and updates endpoint health and login state. ``token`` is
         the auth token that the request carried.
@@ -248,7 +250,7 @@ class EtcdClient:
         """
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
-    def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
+    def _validate_and_record_header(self, header: Any, floor: int, endpoint: MemberEndpoint) -> None:
         """Records a response header. Raises StoreReplacedError if the cluster ID has changed or the revision
         has gone back below ``floor``.
         """
@@ -264,7 +266,7 @@ class EtcdClient:
         self.raft_term = header.raft_term
         self.record_revision(header.revision)
 
-    def _raise_store_replaced_error(self, endpoint: Endpoint, detail: str) -> NoReturn:
+    def _raise_store_replaced_error(self, endpoint: MemberEndpoint, detail: str) -> NoReturn:
         error = StoreReplacedError(endpoint.address, detail)
         if self.replaced is None:
             self.replaced = error

@@ -40,7 +40,7 @@ _STATUS_BY_HEADER: Final = {b"%d" % number: name for number, name in enumerate(_
 _STATUS_BY_HTTP_STATUS: Final = {b"401": "UNAUTHENTICATED", b"403": "PERMISSION_DENIED"}
 
 
-class Call:
+class GrpcCall:
     """The state of one stream."""
 
     stream = 0
@@ -93,10 +93,10 @@ class GrpcConnection(asyncio.Protocol):
         self.close_reason = ""
         self.accepts_calls = False
         """Once this is false again, the connection closes with its last call."""
-        self._calls: dict[int, Call] = {}
-        self._blocked: dict[int, Call] = {}
+        self._calls: dict[int, GrpcCall] = {}
+        self._blocked: dict[int, GrpcCall] = {}
         """The calls whose requests wait for flow control."""
-        self._queued: OrderedDict[Call, None] = OrderedDict()
+        self._queued: OrderedDict[GrpcCall, None] = OrderedDict()
         """The calls beyond the member's limit of streams."""
         self._next_stream = 1
         self._max_calls = _MAX_STREAM_ID
@@ -123,7 +123,7 @@ class GrpcConnection(asyncio.Protocol):
         The call still waits for the stream's end, because the proxy delays a lease's next renewal if the two
         overlap. It ignores the status, with which the proxy reports a cancellation.
         """
-        call = Call(headers, request, is_streaming=is_streaming)
+        call = GrpcCall(headers, request, is_streaming=is_streaming)
         call.timer = self._loop.call_later(seconds, self._begin_grace_period, call)
         self._queued[call] = None
         self._start_queued_calls()
@@ -140,9 +140,9 @@ class GrpcConnection(asyncio.Protocol):
             raise call.error or GrpcError("UNAVAILABLE", "the member closed the stream")
         return call.messages[0]
 
-    def start_call(self, headers: bytes, request: bytes, *, is_streaming: bool = False) -> Call:
+    def start_call(self, headers: bytes, request: bytes, *, is_streaming: bool = False) -> GrpcCall:
         """``headers`` is an encoded header block. The caller must ``cancel`` the call in the end."""
-        call = Call(headers, request, is_streaming=is_streaming)
+        call = GrpcCall(headers, request, is_streaming=is_streaming)
         self._queued[call] = None
         self._start_queued_calls()
         return call
@@ -159,7 +159,7 @@ class GrpcConnection(asyncio.Protocol):
             if not self._calls:
                 self.close("the connection is no longer used")
 
-    def _open_stream(self, call: Call) -> None:
+    def _open_stream(self, call: GrpcCall) -> None:
         call.stream = self._next_stream
         call.send_window = self._initial_send_window
         self._next_stream += 2
@@ -171,7 +171,7 @@ class GrpcConnection(asyncio.Protocol):
         if self._ticker is None:
             self._ticker = self._loop.call_later(TICK_SECONDS, self._tick)
 
-    async def read(self, call: Call) -> list[bytes]:
+    async def read(self, call: GrpcCall) -> list[bytes]:
         """Waits for messages, and returns all that have arrived, or none after the last. Raises GrpcError."""
         while not (call.messages or call.is_over):
             call.waiter = self._loop.create_future()
@@ -183,7 +183,7 @@ class GrpcConnection(asyncio.Protocol):
             raise call.error
         return messages
 
-    def cancel(self, call: Call, error: GrpcError | None = None) -> None:
+    def cancel(self, call: GrpcCall, error: GrpcError | None = None) -> None:
         if call in self._queued:
             del self._queued[call]
             call.end(error)
@@ -191,7 +191,7 @@ class GrpcConnection(asyncio.Protocol):
             self._write(frames.encode_rst_stream(call.stream, ErrorCode.CANCEL))
             self._finish(call, error)
 
-    def _finish(self, call: Call, error: GrpcError | None) -> None:
+    def _finish(self, call: GrpcCall, error: GrpcError | None) -> None:
         call.end(error)
         del self._calls[call.stream]
         self._blocked.pop(call.stream, None)
@@ -211,10 +211,10 @@ class GrpcConnection(asyncio.Protocol):
 
     # ---- members that stop responding
 
-    def _begin_grace_period(self, call: Call) -> None:
+    def _begin_grace_period(self, call: GrpcCall) -> None:
         call.timer = self._loop.call_later(_GRACE_SECONDS, self._time_out, call)
 
-    def _time_out(self, call: Call) -> None:
+    def _time_out(self, call: GrpcCall) -> None:
         if call in self._queued:
             reason = f"all {self._max_calls} streams that it allows stayed busy: send less at once, or raise its limit"
             self.cancel(call, GrpcError(NOT_PROCESSED, reason))
@@ -246,7 +246,7 @@ class GrpcConnection(asyncio.Protocol):
         )
         self._write(frames.encode_window_update(0, frames.MAX_WINDOW - frames.DEFAULT_WINDOW))
 
-    def _send_request(self, call: Call) -> None:
+    def _send_request(self, call: GrpcCall) -> None:
         while unsent := call.unsent:
             size = min(len(unsent), call.send_window, self._send_window, frames.DEFAULT_MAX_FRAME)
             if size <= 0:
@@ -266,7 +266,7 @@ class GrpcConnection(asyncio.Protocol):
             if not call.unsent:
                 del self._blocked[stream]
 
-    def _refill_window(self, call: Call) -> None:
+    def _refill_window(self, call: GrpcCall) -> None:
         if call.received_bytes >= STREAM_WINDOW // 4:
             self._write(frames.encode_window_update(call.stream, call.received_bytes))
             call.received_bytes = 0

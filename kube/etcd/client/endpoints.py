@@ -15,7 +15,7 @@ from kube.base.wire.http2 import hpack
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.client.connection import GrpcConnection
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError, UnreachableError
-from kube.etcd.client.resolver import Resolver
+from kube.etcd.client.resolver import EndpointResolver
 from kube.store.errors import StoppedError
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
@@ -33,7 +33,7 @@ _CERTIFICATES_REMEDY: Final = (
 )
 
 
-class Endpoint:
+class MemberEndpoint:
     """One etcd member. After a failure, it backs off until the monotonic time ``retry_at``."""
 
     def __init__(self, address: str, tls: ssl.SSLContext | None) -> None:
@@ -45,7 +45,7 @@ class Endpoint:
         self._authority = "localhost" if address.startswith(_UNIX) else address
         host, _, self._port = self._authority.rpartition(":")
         self._host = host.strip("[]") or self._authority
-        self._resolver = Resolver(self._host)
+        self._resolver = EndpointResolver(self._host)
         self._connections: list[GrpcConnection] = []
         self._current: GrpcConnection | None = None
         """This connection takes new calls. The others only finish theirs."""
@@ -151,7 +151,7 @@ class EndpointPool:
         self._clock = clock
         self._connect_timeout = config.request_timeout
         tls = _create_tls_context(config) if config.is_secure else None
-        self._all = [Endpoint(address, tls) for address in config.endpoints]
+        self._all = [MemberEndpoint(address, tls) for address in config.endpoints]
         self._turn = 0
         self._tasks = TaskOwner("etcd3 connections")
         self._connect_error = _NO_RESPONSE
@@ -163,7 +163,7 @@ class EndpointPool:
     def is_closed(self) -> bool:
         return self._tasks.closed
 
-    async def next_endpoint(self, seconds: float) -> Endpoint:
+    async def next_endpoint(self, seconds: float) -> MemberEndpoint:
         """Returns the next connected endpoint that is not backing off, or else the one whose back-off ends
         first. If none is connected, waits up to ``seconds``. Raises UnreachableError or StoppedError.
         """
@@ -183,7 +183,7 @@ class EndpointPool:
             return min(connected, key=lambda each: each.retry_at)
         raise UnreachableError(self.addresses, self._connect_error)
 
-    async def connect_endpoint(self, index: int) -> Endpoint:
+    async def connect_endpoint(self, index: int) -> MemberEndpoint:
         """Returns one particular endpoint, even if it is backing off. Raises UnreachableError or StoppedError."""
         if self._tasks.closed:
             raise StoppedError
@@ -194,12 +194,12 @@ class EndpointPool:
             raise UnreachableError((endpoint.address,), self._connect_error)
         return endpoint
 
-    def _start_connecting(self, endpoint: Endpoint) -> "asyncio.Task[None]":
+    def _start_connecting(self, endpoint: MemberEndpoint) -> "asyncio.Task[None]":
         if endpoint.connecting is None or endpoint.connecting.done():
             endpoint.connecting = self._tasks.start(self._connect(endpoint), name="connect")
         return endpoint.connecting
 
-    async def _connect(self, endpoint: Endpoint) -> None:
+    async def _connect(self, endpoint: MemberEndpoint) -> None:
         try:
             async with asyncio.timeout(self._connect_timeout):
                 await endpoint.connect()
@@ -209,11 +209,11 @@ class EndpointPool:
         else:
             self._connect_error = _NO_RESPONSE
 
-    def record_failure(self, endpoint: Endpoint) -> None:
+    def record_failure(self, endpoint: MemberEndpoint) -> None:
         endpoint.retry_at = self._clock.monotonic() + _BACKOFF.delay(endpoint.failures)
         endpoint.failures += 1
 
-    def record_success(self, endpoint: Endpoint) -> None:
+    def record_success(self, endpoint: MemberEndpoint) -> None:
         endpoint.failures = 0
         endpoint.retry_at = 0.0
 

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.store import errors
-from kube.store.errors import Code, StoreError
+from kube.store.errors import StoreError, StoreErrorCode
 
 NOT_PROCESSED: Final = "NOT_PROCESSED"
 """Stands for the status of a call that was not sent, or that the member has refused to begin."""
@@ -56,7 +56,7 @@ class ConnectionLostError(_EndpointError):
 class AccessDeniedError(StoreError):
     """etcd has authentication enabled, and the user lacks a permission."""
 
-    code = Code.FAILED_PRECONDITION
+    code = StoreErrorCode.FAILED_PRECONDITION
 
     detail: str
 
@@ -94,7 +94,7 @@ class LoginNotNeededError(AccessDeniedError):
 class StoreReplacedError(_EndpointError):
     """The etcd at this address was replaced by a different cluster or restored to an older state."""
 
-    code = Code.DATA_LOSS
+    code = StoreErrorCode.DATA_LOSS
     maybe_applied = True
 
     def __str__(self) -> str:

@@ -12,7 +12,7 @@ from kube.base.unpatched import asyncio
 _REFRESH_TIMEOUT_SECONDS: Final = 1.0
 
 
-class Resolver:
+class EndpointResolver:
     def __init__(self, host: str) -> None:
         self._host = host
         self._found: list[Any] = []

@@ -17,10 +17,10 @@ from kube.etcd.member.standalone import initial_snapshot
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import Hello, MembersResponse, PeerConnectionPurpose, RejectionReason
 from kube.etcd.peer.link import CONNECT_TIMEOUT, HandshakeRejectedError, OutboundConnection
-from kube.etcd.urls import AddressError
+from kube.etcd.urls import EtcdAddressError
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable, build_initial_members, cluster_id, compute_member_id
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 
 RETRY_INTERVAL = 0.2
 """Seconds to wait before retrying a member that did not respond."""
@@ -39,7 +39,7 @@ class MemberBootstrapState(msgspec.Struct, frozen=True):
 
     cluster_id: int
     member: int
-    snapshot: Snapshot
+    snapshot: RaftSnapshot
 
 
 class BootstrapError(Exception):
@@ -59,9 +59,11 @@ class InitialClusterFlags(msgspec.Struct, frozen=True, kw_only=True):
         own = self.members.get(self.name)
         if own is None:
             names = ", ".join(self.members)
-            raise AddressError(f"--initial-cluster has no member {self.name!r}: it has {names}; see --name")
+            raise EtcdAddressError(
+                f"--initial-cluster has no member {self.name!r}: it has {names}; see --name"
+            )
         if own != self.advertised:
-            raise AddressError(
+            raise EtcdAddressError(
                 f"--initial-cluster has {','.join(own)} for {self.name}, but --initial-advertise-peer-urls "
                 f"has {','.join(self.advertised)}: they must be the same"
             )
@@ -141,7 +143,7 @@ async def join_existing_cluster(
     """Prepares a member that was added to a running store. Raises AddressError or BootstrapError."""
     cluster.validate()
     if not cluster.other_urls:
-        raise AddressError("--initial-cluster has no other member that this one could join")
+        raise EtcdAddressError("--initial-cluster has no other member that this one could join")
 
     def find_own_entries(response: MembersResponse) -> list[MemberInfo]:
         return [each for each in response.members if each.peer_urls == cluster.advertised]
@@ -162,7 +164,7 @@ async def join_existing_cluster(
         )
     if own[0].name:
         raise BootstrapError(_already_started_message(cluster.name, own[0].id))
-    return MemberBootstrapState(found.cluster, own[0].id, Snapshot())
+    return MemberBootstrapState(found.cluster, own[0].id, RaftSnapshot())
 
 
 def _already_started_message(name: str, member: int) -> str:

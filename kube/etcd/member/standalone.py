@@ -66,7 +66,7 @@ from kube.store.raft.messages import (
     ConfChangeType,
     ConfState,
     HardState,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.raft.raft import ProposalDroppedError
 from kube.store.raft.storage import MemoryStorage, StableStorage
@@ -93,7 +93,7 @@ class QueuedConfChangeProposal(msgspec.Struct, frozen=True, eq=False):
     proposal: PendingProposal
 
 
-def initial_snapshot(table: MemberTable) -> Snapshot:
+def initial_snapshot(table: MemberTable) -> RaftSnapshot:
     """Returns the snapshot that every member of a new store starts with. It holds the initial member list."""
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -101,7 +101,7 @@ def initial_snapshot(table: MemberTable) -> Snapshot:
     learners = tuple(each.id for each in table.members if each.is_learner)
     # The snapshot replaces log entry 1. A member that joins later must then fetch a snapshot, and so learns
     # the member list.
-    return Snapshot(1, 1, ConfState(voters, learners), machine.snapshot())
+    return RaftSnapshot(1, 1, ConfState(voters, learners), machine.snapshot())
 
 
 def create_memory_storage(table: MemberTable) -> MemoryStorage:

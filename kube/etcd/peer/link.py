@@ -10,7 +10,7 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.etcd.peer.connection import Connection, ProtocolError
+from kube.etcd.peer.connection import PeerConnection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import HandshakeRejection, Hello, RejectionReason
 from kube.etcd.urls import split_url
@@ -56,10 +56,10 @@ class OutboundConnection:
         self.why = ""
         """The reason why the connection closed."""
 
-    def on_open(self, connection: Connection) -> None:
+    def on_open(self, connection: PeerConnection) -> None:
         connection.send(FrameKind.HELLO, _encode(self._hello))
 
-    def on_frame(self, _: Connection, kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, _: PeerConnection, kind: FrameKind, payload: bytes) -> None:
         if self._welcome.done():
             if kind is not self._wanted:
                 raise ProtocolError(f"{kind.name} instead of {self._wanted.name}")
@@ -72,7 +72,7 @@ class OutboundConnection:
         else:
             raise ProtocolError(f"the peer sent {kind.name} instead of a handshake response")
 
-    def on_close(self, _: Connection, why: str) -> None:
+    def on_close(self, _: PeerConnection, why: str) -> None:
         self.why = why
         self._finish_handshake(ConnectionError(why))
         if not self.answer.done():
@@ -87,16 +87,16 @@ class OutboundConnection:
         else:
             self._welcome.set_exception(error)
 
-    async def connect(self, url: str, tls: ssl.SSLContext | None, now: Callable[[], float]) -> Connection:
+    async def connect(self, url: str, tls: ssl.SSLContext | None, now: Callable[[], float]) -> PeerConnection:
         """Connects and performs the handshake. Raises OSError, TimeoutError or HandshakeRejectedError."""
         secure, host, port = split_url(url)
         if secure and tls is None:
             raise ConnectionError(f"{url} needs TLS, but this member has no peer certificate")
-        connection: Connection | None = None
+        connection: PeerConnection | None = None
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 _, connection = await asyncio.get_running_loop().create_connection(
-                    lambda: Connection(self, now, accepted=False),
+                    lambda: PeerConnection(self, now, accepted=False),
                     host,
                     port,
                     ssl=tls if secure else None,
@@ -145,7 +145,7 @@ class PeerLink:
         self._disconnected = disconnected
         self._removed = removed
         self._backoff = BackoffState(RECONNECT, rng)
-        self._connection: Connection | None = None
+        self._connection: PeerConnection | None = None
         self._lost: asyncio.Future[None] | None = None
         self._last_warning = ""
         self._log = get_logger(__name__).bind(peer=f"{peer:x}")

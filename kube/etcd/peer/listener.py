@@ -13,7 +13,7 @@ import msgspec
 from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.etcd.peer.connection import Connection, ProtocolError
+from kube.etcd.peer.connection import PeerConnection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import (
     HandshakeRejection,
@@ -50,7 +50,7 @@ class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True):
 _decode_header = msgspec.msgpack.Decoder(SnapshotHeader).decode
 
 
-class ListenError(Exception):
+class PeerListenError(Exception):
     """Listening on a peer URL failed."""
 
 
@@ -91,7 +91,7 @@ class InboundConnection:
         forget: Callable[["InboundConnection"], None],
     ) -> None:
         self.hello: Hello | None = None
-        self.connection: Connection | None = None
+        self.connection: PeerConnection | None = None
         self._receiver = receiver
         self._strangers = strangers
         self._accepted = accepted
@@ -100,11 +100,11 @@ class InboundConnection:
         self._decoder = SnapshotDecoder()
         self._log = get_logger(__name__)
 
-    def on_open(self, connection: Connection) -> None:
+    def on_open(self, connection: PeerConnection) -> None:
         self.connection = connection
         self._accepted(self)
 
-    def on_frame(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
+    def on_frame(self, connection: PeerConnection, kind: FrameKind, payload: bytes) -> None:
         hello = self.hello
         if hello is None:
             if kind is not FrameKind.HELLO:
@@ -119,7 +119,7 @@ class InboundConnection:
         else:
             raise ProtocolError(f"the peer sent {kind.name} on a connection for {hello.channel.value}")
 
-    def on_close(self, connection: Connection, why: str) -> None:
+    def on_close(self, connection: PeerConnection, why: str) -> None:
         self._forget(self)
         if self.hello is None:
             self._strangers.log_closed_connection(connection.address, why)
@@ -132,7 +132,7 @@ class InboundConnection:
 
     # ---- handshake
 
-    def _handle_hello(self, connection: Connection, payload: bytes) -> None:
+    def _handle_hello(self, connection: PeerConnection, payload: bytes) -> None:
         try:
             hello = _decode_hello(payload)
         except msgspec.DecodeError as error:
@@ -153,7 +153,7 @@ class InboundConnection:
         connection.allow_large_frames()
         connection.send(FrameKind.WELCOME)
 
-    def _reject_handshake(self, connection: Connection, refusal: HandshakeRejection) -> None:
+    def _reject_handshake(self, connection: PeerConnection, refusal: HandshakeRejection) -> None:
         connection.send(FrameKind.REFUSAL, _encode(refusal))
         connection.close(f"refused: {refusal.detail}")
 
@@ -170,7 +170,7 @@ class InboundConnection:
                 )
         return messages
 
-    def _handle_snapshot_frame(self, connection: Connection, kind: FrameKind, payload: bytes) -> None:
+    def _handle_snapshot_frame(self, connection: PeerConnection, kind: FrameKind, payload: bytes) -> None:
         if kind is FrameKind.SNAPSHOT:
             if self._header is not None:
                 raise ProtocolError("a snapshot began before the previous one was complete")
@@ -234,7 +234,7 @@ class PeerListener:
     async def _listen_on_url(self, url: str) -> str:
         secure, host, port = split_url(url)
         if secure and self._tls is None:
-            raise ListenError(
+            raise PeerListenError(
                 f"{url} needs TLS: give --peer-cert-file, --peer-key-file, --peer-trusted-ca-file"
             )
         acceptor = ConnectionAcceptor(
@@ -243,15 +243,17 @@ class PeerListener:
         try:
             await acceptor.listen(host, port)
         except OSError as error:
-            raise ListenError(f"cannot listen for peers on {url}: {_describe_listen_error(error)}") from None
+            raise PeerListenError(
+                f"cannot listen for peers on {url}: {_describe_listen_error(error)}"
+            ) from None
         self._acceptors.append(acceptor)
         return url if port else f"{url.rpartition(':')[0]}:{acceptor.address[1]}"
 
-    def _accept(self) -> Connection:
+    def _accept(self) -> PeerConnection:
         incoming = InboundConnection(
             self._receiver, self._strangers, self._register_connection, self._unregister_connection
         )
-        return Connection(incoming, self._clock.monotonic, accepted=True)
+        return PeerConnection(incoming, self._clock.monotonic, accepted=True)
 
     def _register_connection(self, incoming: InboundConnection) -> None:
         self._incoming[incoming] = None

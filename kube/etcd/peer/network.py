@@ -9,7 +9,7 @@ import msgspec
 
 from kube.etcd.peer.messages import Answer, Forward, Forwarded, Question
 from kube.store.membership import MemberTable
-from kube.store.transport import Transport
+from kube.store.transport import RaftTransport
 
 
 class PeerDisconnected(msgspec.Struct, frozen=True):
@@ -21,7 +21,7 @@ class PeerDisconnected(msgspec.Struct, frozen=True):
 NonRaftMessage: TypeAlias = Forward | Forwarded | Question | Answer
 
 
-class PeerNetwork(Transport, Protocol):
+class PeerNetwork(RaftTransport, Protocol):
     """A Transport between store members. Messages on one connection are delivered in order.
 
     Besides Raft messages, a member also receives ``NonRaftMessage`` and ``PeerDisconnected`` messages.

@@ -16,7 +16,7 @@ from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.etcd.peer.connection import Connection, ProtocolError
+from kube.etcd.peer.connection import PeerConnection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import (
     HandshakeRejection,
@@ -309,7 +309,7 @@ class TCPNetwork:
             connection.close("the snapshot is sent")
             await connection.wait_closed()
 
-    async def _send_snapshot_chunks(self, connection: Connection, message: InstallSnapshot) -> None:
+    async def _send_snapshot_chunks(self, connection: PeerConnection, message: InstallSnapshot) -> None:
         """Sends one chunk per event loop iteration, and only as fast as the peer accepts them."""
         header = SnapshotHeader(message.to, message.from_, message.term)
         connection.send(FrameKind.SNAPSHOT, _encode(header))

@@ -42,7 +42,7 @@ SCALARS: Final = {
 STREAMS: Final = ("none", "request", "response", "both")
 
 
-class GrpcMethod(Struct, frozen=True):
+class MethodDescriptor(Struct, frozen=True):
     """A method of a service. ``path`` is its name in HTTP/2: ``/etcdserverpb.KV/Range``."""
 
     service: str
@@ -173,10 +173,10 @@ def message_classes() -> dict[str, type[Message]]:
 
 
 @cache
-def methods_by_path() -> dict[str, GrpcMethod]:
+def methods_by_path() -> dict[str, MethodDescriptor]:
     classes = _build_message_classes()
     found = [
-        GrpcMethod(
+        MethodDescriptor(
             f"{package}.{service.name}",
             row.name,
             classes[row.input_type[1:]],

@@ -11,17 +11,17 @@ from typing import Any, Final, NoReturn
 from kube.etcd.protobuf import messages
 from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
-from kube.store.errors import Code
+from kube.store.errors import StoreErrorCode
 
 _NO_USERS: Final = (
-    Code.UNIMPLEMENTED,
+    StoreErrorCode.UNIMPLEMENTED,
     "etcdserver: users and roles are not supported: restrict clients by certificate",
 )
-_NO_USER: Final = (Code.FAILED_PRECONDITION, "etcdserver: user name not found")
-_NO_ROLE: Final = (Code.FAILED_PRECONDITION, "etcdserver: role name not found")
+_NO_USER: Final = (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: user name not found")
+_NO_ROLE: Final = (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: role name not found")
 _ERROR_STATUS_BY_METHOD: Final = {
-    "AuthEnable": (Code.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
-    "Authenticate": (Code.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
+    "AuthEnable": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
+    "Authenticate": (StoreErrorCode.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
     "UserAdd": _NO_USERS,
     "UserGet": _NO_USER,
     "UserDelete": _NO_USER,
@@ -47,7 +47,7 @@ class AuthService(GrpcService):
             else partial(self.raise_canned_rpc_error, response)
         )
 
-    async def raise_canned_rpc_error(self, response: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
+    async def raise_canned_rpc_error(self, response: tuple[StoreErrorCode, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
         raise RpcError(*response)
 
     async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature

@@ -16,14 +16,14 @@ from msgspec import Struct
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.frames import ErrorCode
 from kube.base.wire.http2.hpack import Headers, encode
 from kube.base.wire.http2.stream import Stream
 from kube.etcd.server.page_call import MonitoringRequestHandler
 from kube.etcd.server.page_router import HttpEndpointRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
-from kube.store.errors import Code, StoreError
+from kube.store.errors import StoreError, StoreErrorCode
 
 MESSAGE_PREFIX_BYTES: Final = 5
 """The size of the prefix before each message: a compression flag and the length."""
@@ -85,7 +85,7 @@ class RpcAdmissionHook:
         """Called when a streaming call ends."""
 
 
-class Dispatcher:
+class GrpcDispatcher:
     """Routes calls to their handlers. All connections of a server share one dispatcher."""
 
     def __init__(
@@ -108,7 +108,7 @@ class Dispatcher:
         self.log = get_logger(__name__)
         self.loop = asyncio.get_running_loop()
 
-    def make_stream_handler(self, connection: Connection) -> Callable[[Stream, Headers], None]:
+    def make_stream_handler(self, connection: Http2Session) -> Callable[[Stream, Headers], None]:
         """Returns the callback that starts a gRPC call for each new HTTP/2 stream on this connection."""
         memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
@@ -122,7 +122,7 @@ class Dispatcher:
 
         return on_new_stream
 
-    def _start_call(self, connection: Connection, stream: Stream, head: GrpcRequestHeaders) -> None:
+    def _start_call(self, connection: Http2Session, stream: Stream, head: GrpcRequestHeaders) -> None:
         if head.refusal is not None:
             if head.metadata.get(":method") == "GET" and self.pages.has_route(head.path):
                 MonitoringRequestHandler(self.pages, connection, stream, head.path)
@@ -139,31 +139,31 @@ class Dispatcher:
         else:
             UnaryCall(self, connection, stream, endpoint, head)
 
-    def _unknown_method_status(self, path: str) -> tuple[Code, str]:
+    def _unknown_method_status(self, path: str) -> tuple[StoreErrorCode, str]:
         service, _, method = path.removeprefix("/").rpartition("/")
         if any(each.startswith(f"/{service}/") for each in self.endpoints):
-            return Code.UNIMPLEMENTED, f"unknown method {method} for service {service}"
-        return Code.UNIMPLEMENTED, f"unknown service {service}"
+            return StoreErrorCode.UNIMPLEMENTED, f"unknown method {method} for service {service}"
+        return StoreErrorCode.UNIMPLEMENTED, f"unknown service {service}"
 
-    def error_to_status(self, error: Exception, path: str) -> tuple[Code, str]:
+    def error_to_status(self, error: Exception, path: str) -> tuple[StoreErrorCode, str]:
         if isinstance(error, (StoreError, RpcError)):
             return to_grpc_status(error)
         self.log.error("a call failed", path=path, exc_info=error)
-        return Code.INTERNAL, "etcdserver: internal error"
+        return StoreErrorCode.INTERNAL, "etcdserver: internal error"
 
 
-def status_headers(code: Code, message: str) -> list[tuple[bytes, bytes]]:
+def status_headers(code: StoreErrorCode, message: str) -> list[tuple[bytes, bytes]]:
     return [(b"grpc-status", b"%d" % code), (b"grpc-message", percent_encode(message))]
 
 
-def encode_trailers_only_response(code: Code, message: str) -> bytes:
+def encode_trailers_only_response(code: StoreErrorCode, message: str) -> bytes:
     """Encodes a gRPC Trailers-Only response, which has a status and no messages."""
     return _RESPONSE_HEADERS + encode(status_headers(code, message))
 
 
 def _non_grpc_response(status: bytes, text: str) -> bytes:
     """Encodes the error response to a non-gRPC request."""
-    code = Code.UNIMPLEMENTED if status == b"415" else Code.INTERNAL
+    code = StoreErrorCode.UNIMPLEMENTED if status == b"415" else StoreErrorCode.INTERNAL
     return encode([(b":status", status), (b"content-type", b"application/grpc"), *status_headers(code, text)])
 
 
@@ -178,7 +178,7 @@ def parse_grpc_request_headers(headers: Headers) -> GrpcRequestHeaders:
         timeout = parse_timeout(fields["grpc-timeout"]) if "grpc-timeout" in fields else None
     except ValueError as error:
         return GrpcRequestHeaders(
-            path, None, fields, encode_trailers_only_response(Code.INTERNAL, str(error))
+            path, None, fields, encode_trailers_only_response(StoreErrorCode.INTERNAL, str(error))
         )
     refusal = None
     if fields.get(":method") != "POST":
@@ -217,8 +217,8 @@ class _BaseGrpcCall:
 
     def __init__(
         self,
-        dispatcher: Dispatcher,
-        connection: Connection,
+        dispatcher: GrpcDispatcher,
+        connection: Http2Session,
         stream: Stream,
         endpoint: GrpcMethod,
         head: GrpcRequestHeaders,
@@ -246,11 +246,11 @@ class _BaseGrpcCall:
             self.task.cancel()
 
     def _on_deadline(self) -> None:
-        self.fail(Code.DEADLINE_EXCEEDED, DEADLINE_EXCEEDED)
+        self.fail(StoreErrorCode.DEADLINE_EXCEEDED, DEADLINE_EXCEEDED)
         if self.task is not None:
             self.task.cancel()
 
-    def fail(self, code: Code, message: str) -> None:
+    def fail(self, code: StoreErrorCode, message: str) -> None:
         """Ends the call with an error status and no messages."""
         if self.timer is not None:
             self.timer.cancel()
@@ -264,8 +264,8 @@ class UnaryCall(_BaseGrpcCall):
 
     def __init__(
         self,
-        dispatcher: Dispatcher,
-        connection: Connection,
+        dispatcher: GrpcDispatcher,
+        connection: Http2Session,
         stream: Stream,
         endpoint: GrpcMethod,
         head: GrpcRequestHeaders,
@@ -310,7 +310,9 @@ class UnaryCall(_BaseGrpcCall):
             try:
                 request = endpoint.request.FromString(body[MESSAGE_PREFIX_BYTES:])
             except DecodeError as error:
-                raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
+                raise RpcError(
+                    StoreErrorCode.INTERNAL, f"grpc: error unmarshalling request: {error}"
+                ) from None
             if dispatcher.admission.needs_leadership_check(self.head):
                 await dispatcher.admission.check(self.head, endpoint, request)
             reply = await endpoint.function(request)
@@ -325,26 +327,34 @@ class UnaryCall(_BaseGrpcCall):
         )
 
 
-def validate_unary_body(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[Code, str] | None:
+def validate_unary_body(
+    body: bytes | bytearray, most: int, *, ended: bool
+) -> tuple[StoreErrorCode, str] | None:
     """Validates the bytes of a unary request received so far. Returns an error status, or None."""
     if len(body) < MESSAGE_PREFIX_BYTES:
-        return (Code.INTERNAL, "unexpected EOF") if ended else None
+        return (StoreErrorCode.INTERNAL, "unexpected EOF") if ended else None
     if body[0]:
         return _compression_error(body[0])
     size = int.from_bytes(body[1:MESSAGE_PREFIX_BYTES], "big")
     if size > most:
-        return Code.RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({size} vs. {most})"
+        return (
+            StoreErrorCode.RESOURCE_EXHAUSTED,
+            f"grpc: received message larger than max ({size} vs. {most})",
+        )
     if len(body) > MESSAGE_PREFIX_BYTES + size:
-        return Code.INTERNAL, "a unary call received more than one request message"
+        return StoreErrorCode.INTERNAL, "a unary call received more than one request message"
     if ended and len(body) < MESSAGE_PREFIX_BYTES + size:
-        return Code.INTERNAL, "unexpected EOF"
+        return StoreErrorCode.INTERNAL, "unexpected EOF"
     return None
 
 
-def _compression_error(flag: int) -> tuple[Code, str]:
+def _compression_error(flag: int) -> tuple[StoreErrorCode, str]:
     if flag == 1:
-        return Code.UNIMPLEMENTED, "grpc: Decompressor is not installed for the grpc-encoding of the request"
-    return Code.INTERNAL, f"grpc: received unexpected payload format {flag}"
+        return (
+            StoreErrorCode.UNIMPLEMENTED,
+            "grpc: Decompressor is not installed for the grpc-encoding of the request",
+        )
+    return StoreErrorCode.INTERNAL, f"grpc: received unexpected payload format {flag}"
 
 
 class StreamingCall(_BaseGrpcCall):
@@ -364,8 +374,8 @@ class StreamingCall(_BaseGrpcCall):
 
     def __init__(
         self,
-        dispatcher: Dispatcher,
-        connection: Connection,
+        dispatcher: GrpcDispatcher,
+        connection: Http2Session,
         stream: Stream,
         endpoint: GrpcMethod,
         head: GrpcRequestHeaders,
@@ -378,7 +388,7 @@ class StreamingCall(_BaseGrpcCall):
         WINDOW_UPDATE.
         """
         self._ended = False
-        self._problem: tuple[Code, str] | None = None
+        self._problem: tuple[StoreErrorCode, str] | None = None
         self._headers_sent = False
         self._reader: asyncio.Future[None] | None = None
         self._writer: asyncio.Future[None] | None = None
@@ -400,7 +410,7 @@ class StreamingCall(_BaseGrpcCall):
                 self._problem = _compression_error(buffer[0])
             elif size > self.dispatcher.max_message:
                 self._problem = (
-                    Code.RESOURCE_EXHAUSTED,
+                    StoreErrorCode.RESOURCE_EXHAUSTED,
                     f"grpc: received message larger than max ({size} vs. {self.dispatcher.max_message})",
                 )
             elif len(buffer) < MESSAGE_PREFIX_BYTES + size:
@@ -410,7 +420,7 @@ class StreamingCall(_BaseGrpcCall):
                 self._unread += MESSAGE_PREFIX_BYTES + size
                 del buffer[: MESSAGE_PREFIX_BYTES + size]
         if ended and buffer and self._problem is None:
-            self._problem = (Code.INTERNAL, "unexpected EOF")
+            self._problem = (StoreErrorCode.INTERNAL, "unexpected EOF")
         self._ended = self._ended or ended
         self._held += len(payload)
         self._replenish_window()
@@ -445,7 +455,7 @@ class StreamingCall(_BaseGrpcCall):
         try:
             return self.endpoint.request.FromString(body)
         except DecodeError as error:
-            raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
+            raise RpcError(StoreErrorCode.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
 
     def write(self, body: bytes) -> None:
         """Send an encoded message. A handler that sends many must await ``drain`` between them."""
@@ -488,7 +498,7 @@ class StreamingCall(_BaseGrpcCall):
             self.connection.send_headers(self.stream, _RESPONSE_HEADERS)
         self.connection.send_trailers(self.stream, trailers)
 
-    def fail(self, code: Code, message: str) -> None:
+    def fail(self, code: StoreErrorCode, message: str) -> None:
         if self._headers_sent:
             self._finish_with_trailers(encode(status_headers(code, message)))
         else:

@@ -7,7 +7,7 @@ from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.convert import to_key_value_message
 from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
-from kube.store.errors import Code, LockLostError
+from kube.store.errors import LockLostError, StoreErrorCode
 from kube.store.kv import (
     EventType,
     WatchFilter,
@@ -19,9 +19,9 @@ from kube.store.locks import HeldLock, LockWaiterQueue, wait_for_event
 SESSION_TTL: Final = 60
 """The lease TTL in seconds for callers that provide no lease, as in etcd's default session."""
 
-_EXPIRED: Final = (Code.UNKNOWN, "mutex: session is expired")
-_NOT_LEADER: Final = (Code.UNKNOWN, "election: not leader")
-_NO_LEADER: Final = (Code.UNKNOWN, "election: no leader")
+_EXPIRED: Final = (StoreErrorCode.UNKNOWN, "mutex: session is expired")
+_NOT_LEADER: Final = (StoreErrorCode.UNKNOWN, "election: not leader")
+_NO_LEADER: Final = (StoreErrorCode.UNKNOWN, "election: no leader")
 
 
 async def _acquire_lock(store: LocalStore, name: bytes, lease: int, value: bytes | None = None) -> HeldLock:

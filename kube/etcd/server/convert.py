@@ -7,7 +7,7 @@ from typing import Final
 
 from kube.etcd.protobuf import messages
 from kube.etcd.server.status import RpcError
-from kube.store.errors import Code, KeyNotFoundError, TooManyOpsError
+from kube.store.errors import KeyNotFoundError, StoreErrorCode, TooManyOpsError
 from kube.store.kv import (
     MAX_TXN_OPS,
     Compare,
@@ -50,7 +50,7 @@ def parse_range_request(request: messages.RangeRequest) -> Range:
     sort_order = _SORT_ORDERS.get(request.sort_order)
     sort_target = _SORT_TARGETS.get(request.sort_target)
     if sort_order is None or sort_target is None:
-        raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid sort option")
+        raise RpcError(StoreErrorCode.INVALID_ARGUMENT, "etcdserver: invalid sort option")
     return Range(
         request.key,
         request.range_end,
@@ -78,7 +78,7 @@ def parse_compare(request: messages.Compare) -> Compare:
     target = _COMPARE_TARGETS.get(request.target)
     result = _COMPARE_RESULTS.get(request.result)
     if target is None or result is None:
-        raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid comparison option")
+        raise RpcError(StoreErrorCode.INVALID_ARGUMENT, "etcdserver: invalid comparison option")
     return Compare(request.key, target, result, getattr(request, _OPERAND_FIELDS[target]), request.range_end)
 
 

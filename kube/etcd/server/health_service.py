@@ -7,7 +7,7 @@ from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
-from kube.store.errors import Code
+from kube.store.errors import StoreErrorCode
 from kube.store.local import LocalStore
 
 
@@ -34,7 +34,7 @@ class HealthService(GrpcService):
 
     async def check(self, request: messages.HealthCheckRequest) -> messages.HealthCheckResponse:
         if request.service:
-            raise RpcError(Code.NOT_FOUND, "unknown service")
+            raise RpcError(StoreErrorCode.NOT_FOUND, "unknown service")
         return messages.HealthCheckResponse(status=self._serving_status())
 
     async def watch(self, call: StreamingCall) -> None:

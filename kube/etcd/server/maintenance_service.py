@@ -10,7 +10,7 @@ from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
 from kube.store.administration import Alarm, AlarmType
-from kube.store.errors import Code, NoLeaderError
+from kube.store.errors import NoLeaderError, StoreErrorCode
 
 SERVER_VERSION: Final = "3.5.21"
 """The etcd version that this server reports. Clients use it to decide which features to use."""
@@ -30,7 +30,7 @@ class MaintenanceService(GrpcService):
         try:
             wanted = Alarm(request.memberID, AlarmType(request.alarm))
         except ValueError as error:
-            raise RpcError(Code.INVALID_ARGUMENT, f"etcdserver: invalid alarm: {error}") from None
+            raise RpcError(StoreErrorCode.INVALID_ARGUMENT, f"etcdserver: invalid alarm: {error}") from None
         if request.action == messages.AlarmRequest.GET:
             alarms = tuple(
                 each for each in await self.store.alarms() if wanted.type in {AlarmType.NONE, each.type}
@@ -42,7 +42,9 @@ class MaintenanceService(GrpcService):
         elif request.action == messages.AlarmRequest.DEACTIVATE:
             alarms = await self.store.disarm(wanted) if wanted in await self.store.alarms() else ()
         else:
-            raise RpcError(Code.INVALID_ARGUMENT, f"etcdserver: invalid action on alarms: {request.action}")
+            raise RpcError(
+                StoreErrorCode.INVALID_ARGUMENT, f"etcdserver: invalid action on alarms: {request.action}"
+            )
         return messages.AlarmResponse(
             header=await self.build_current_response_header(),
             alarms=[messages.AlarmMember(memberID=each.member, alarm=each.type) for each in alarms],
@@ -101,7 +103,9 @@ class MaintenanceService(GrpcService):
     async def downgrade(self, request: messages.DowngradeRequest) -> messages.DowngradeResponse:
         """Always fails with etcd's error for an invalid downgrade, because this store has no older version."""
         if request.action == messages.DowngradeRequest.CANCEL:
-            raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
+            raise RpcError(StoreErrorCode.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
         if not _VERSION_PATTERN.fullmatch(request.version):
-            raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: wrong downgrade target version format")
-        raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")
+            raise RpcError(
+                StoreErrorCode.INVALID_ARGUMENT, "etcdserver: wrong downgrade target version format"
+            )
+        raise RpcError(StoreErrorCode.INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")

@@ -1,7 +1,7 @@
 """Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS is on."""
 
 from kube.base.unpatched import asyncio
-from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.frames import ErrorCode
 from kube.base.wire.http2.hpack import encode
 from kube.base.wire.http2.stream import Stream
@@ -12,7 +12,7 @@ class MonitoringRequestHandler:
     """Responds to an HTTP/2 GET request for a health, version or metrics page. Implements StreamReceiver."""
 
     def __init__(
-        self, pages: HttpEndpointRouter, connection: Connection, stream: Stream, target: str
+        self, pages: HttpEndpointRouter, connection: Http2Session, stream: Stream, target: str
     ) -> None:
         """``target`` must be a path that ``pages`` serves."""
         self._connection = connection

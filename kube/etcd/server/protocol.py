@@ -9,12 +9,12 @@ from collections.abc import Callable
 from typing import Final, cast
 
 from kube.base.unpatched import asyncio
-from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.frames import PREFACE
 from kube.base.wire.http2.limits import Http2Limits
 from kube.base.wire.pages import SingleRequestHTTPProtocol
 from kube.base.wire.transports import close_transport
-from kube.etcd.server.calls import Dispatcher
+from kube.etcd.server.calls import GrpcDispatcher
 from kube.etcd.server.page_router import HttpEndpointRouter
 
 _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")
@@ -27,7 +27,7 @@ class ServerProtocol(asyncio.Protocol):
 
     def __init__(
         self,
-        dispatcher: Dispatcher | None,
+        dispatcher: GrpcDispatcher | None,
         pages: HttpEndpointRouter,
         limits: Http2Limits,
         came: Callable[["ServerProtocol"], None],
@@ -41,7 +41,7 @@ class ServerProtocol(asyncio.Protocol):
         self._on_connect = came
         self._on_disconnect = gone
         self._transport: asyncio.Transport | None = None
-        self._http2: Connection | None = None
+        self._http2: Http2Session | None = None
         self._http1: SingleRequestHTTPProtocol | None = None
         self._first = b""
         self._flushing: asyncio.Handle | None = None
@@ -143,10 +143,10 @@ class ServerProtocol(asyncio.Protocol):
         else:
             self._transport.abort()
 
-    def _start_http2(self) -> Connection:
+    def _start_http2(self) -> Http2Session:
         if self._dispatcher is None:
             raise RuntimeError("this port serves only HTTP/1")
-        connection = self._http2 = Connection(self._schedule_flush, self._loop.time, self._limits)
+        connection = self._http2 = Http2Session(self._schedule_flush, self._loop.time, self._limits)
         connection.opened = self._dispatcher.make_stream_handler(connection)
         connection.start()
         return connection

@@ -19,7 +19,7 @@ from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
 from kube.base.wire.http2.limits import Http2Limits
 from kube.etcd.server.auth_service import AuthService
-from kube.etcd.server.calls import Dispatcher
+from kube.etcd.server.calls import GrpcDispatcher
 from kube.etcd.server.cluster_service import ClusterService
 from kube.etcd.server.concurrency_service import ElectionService, LockService
 from kube.etcd.server.health_service import HealthService
@@ -83,7 +83,7 @@ class EtcdServer:
             HealthService(store, lambda: leadership.healthy, leadership.health_changed_future),
         ]
         self._pages = HttpEndpointRouter(build_http_endpoint_handlers(store), self._tasks)
-        self._dispatcher = Dispatcher(
+        self._dispatcher = GrpcDispatcher(
             collect_grpc_methods_by_path(services),
             self._tasks,
             leadership,

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kube.store.errors import Code, StoreError
+from kube.store.errors import StoreError, StoreErrorCode
 
 DEADLINE_EXCEEDED: Final = "context deadline exceeded"
 
@@ -10,13 +10,13 @@ DEADLINE_EXCEEDED: Final = "context deadline exceeded"
 class RpcError(Exception):
     """A gRPC error status that has no corresponding StoreError."""
 
-    def __init__(self, code: Code, message: str) -> None:
+    def __init__(self, code: StoreErrorCode, message: str) -> None:
         super().__init__(message)
         self.code = code
         self.message = message
 
 
-def to_grpc_status(error: StoreError | RpcError) -> tuple[Code, str]:
+def to_grpc_status(error: StoreError | RpcError) -> tuple[StoreErrorCode, str]:
     """Returns the status code and message by which etcd clients recognize the error."""
     return error.code, error.message
 

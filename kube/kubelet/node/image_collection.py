@@ -5,7 +5,7 @@ from contextlib import suppress
 from math import inf
 
 from kube.cri.images.garbage_collection import PERIOD, DiskSpace, ImageGC, ImageGCError, ImageGCPolicy
-from kube.cri.interface import NotFoundError, RuntimeServiceError
+from kube.cri.interface import RuntimeNotFoundError, RuntimeServiceError
 from kube.kubelet import events
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
@@ -47,7 +47,7 @@ class ImageGCManager:
         """Returns the images of all containers, including exited containers."""
         runtime, found = self._state.runtime, set()
         for uid in await runtime.list_pod_sandboxes():
-            with suppress(NotFoundError):  # the pod has just been removed
+            with suppress(RuntimeNotFoundError):  # the pod has just been removed
                 for container in (await runtime.pod_status(uid)).containers:
                     found |= {container.image, container.image_ref}
         return found

@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import DELETED, AnyWatchEvent
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
-from kube.client.interface import Request, RequestOptions, WatchHandle
+from kube.client.interface import ApiRequest, RequestOptions, WatchHandle
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
@@ -63,7 +63,7 @@ class ObjectWatch(Generic[T]):
     async def _open_watch(self) -> None:
         resource, namespace, selector = self._request
         options = RequestOptions(field_selector=selector)
-        request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
+        request = ApiRequest(verb="watch", resource=resource, namespace=namespace, options=options)
         try:
             handle = self._handle = await self._client.transport.watch(request, self)
         except ApiError as error:

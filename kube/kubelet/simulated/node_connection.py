@@ -6,7 +6,7 @@ from typing import Any, Final
 from kube.base.clock import Clock, get_timer_scheduler, get_underlying_clock
 from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, Transport, WatchHandle, WatchSink
 
 TIMEOUT: Final = 10.0
 """The kubelet's request timeout in seconds."""
@@ -40,16 +40,16 @@ class FaultInjectingNodeTransport:
             old, self._inner = self._inner, self._create_transport(self._name)
             await old.aclose()
 
-    def call(self, request: Request) -> Coroutine[Any, Any, Any]:
+    def call(self, request: ApiRequest) -> Coroutine[Any, Any, Any]:
         return (
             self._inner.call(request) if self._changed is None else self._call_with_injected_faults(request)
         )
 
-    async def _call_with_injected_faults(self, request: Request) -> Any:
+    async def _call_with_injected_faults(self, request: ApiRequest) -> Any:
         await self._apply_injected_faults(request)
         return await self._inner.call(request)
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         if self._changed is not None:
             await self._apply_injected_faults(request)
         return await self._inner.watch(request, sink)
@@ -57,7 +57,7 @@ class FaultInjectingNodeTransport:
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _apply_injected_faults(self, request: Request) -> None:
+    async def _apply_injected_faults(self, request: ApiRequest) -> None:
         """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on timeout."""
         if self.delay:
             await self._clock.sleep(self.delay)
@@ -72,10 +72,10 @@ class FaultInjectingNodeTransport:
         except TimeoutError:
             raise ConnectionFailedError(f"{request.verb} {request.resource.plural}: i/o timeout") from None
 
-    def _is_request_blocked(self, request: Request) -> bool:
+    def _is_request_blocked(self, request: ApiRequest) -> bool:
         return self.is_cut or (self.is_mute and _is_heartbeat(request))
 
 
-def _is_heartbeat(request: Request) -> bool:
+def _is_heartbeat(request: ApiRequest) -> bool:
     what = request.resource.plural, request.subresource
     return request.verb in ("create", "update", "patch") and what in (("leases", ""), ("nodes", "status"))

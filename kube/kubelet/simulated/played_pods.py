@@ -21,9 +21,9 @@ from kube.base.clock import Clock
 from kube.cri.interface import (
     ContainerState,
     ContainerStatus,
-    NotFoundError,
     PodSandboxConfig,
     PodSandboxStatus,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -76,13 +76,13 @@ class KwokPodRuntime(SimulatedRuntime):
                     return SimulatedContainer(
                         _build_sandbox(pod), status, _container_behaviour(pod, container, status)
                     )
-        raise NotFoundError(f"there is no container {container_id}")
+        raise RuntimeNotFoundError(f"there is no container {container_id}")
 
     async def sleep_until_exit(self, container: SimulatedContainer, seconds: float) -> None:
         await self._clock.sleep(min(seconds, _POLL_SECONDS))
         try:
             container.status = self.get_container(container.status.id).status
-        except NotFoundError:  # the pod was deleted
+        except RuntimeNotFoundError:  # the pod was deleted
             container.status = replace(container.status, finished_at=self._clock.now())
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:

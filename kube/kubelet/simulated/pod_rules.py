@@ -10,7 +10,7 @@ from msgspec.structs import force_setattr
 from kube.api.helpers.simulated_exits import is_install_hook
 from kube.api.types.core_v1 import Container, Pod
 from kube.apimachinery import labels
-from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.config_files import ConfigFieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.settings import check_fields
 from kube.cri.programs.rules import image_name_variants
@@ -69,17 +69,17 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         check_fields(self)
         given = self.labels
         if not isinstance(given, str | Mapping):
-            raise FieldError("labels", "expected a mapping of labels, or a selector such as app=web")
+            raise ConfigFieldError("labels", "expected a mapping of labels, or a selector such as app=web")
         text = (
             given if isinstance(given, str) else ",".join([f"{key}={value}" for key, value in given.items()])
         )
         try:
             labels.parse_label_selector(text)
         except ValueError as error:
-            raise FieldError("labels", str(error)) from None
+            raise ConfigFieldError("labels", str(error)) from None
         force_setattr(self, "labels", text)
         if self.owner and "/" not in self.owner:
-            raise FieldError("owner", f"{self.owner} is not KIND/NAME, as in Deployment/web")
+            raise ConfigFieldError("owner", f"{self.owner} is not KIND/NAME, as in Deployment/web")
 
     def matches_pod(self, pod: Pod) -> bool:
         meta = pod.metadata

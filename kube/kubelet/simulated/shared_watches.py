@@ -12,7 +12,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.shared_informer import SharedInformer
-from kube.client.interface import ObjectList, Request, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, WatchHandle, WatchSink
 from kube.client.typed import TypedClient
 
 
@@ -58,14 +58,14 @@ class NodeView:
         self._since_list: dict[str, AnyWatchEvent] | None = None
         """The last event of each pod between a list and its watch. Nothing older is kept, so a watch can't resume."""
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if request.verb != "list" or self._find_shared_kind(request) is not Pod:
             return await self._shared.transport.call(request)
         await self._shared.pods.wait_synced()
         self._since_list = {}
         return ObjectList(tuple(self._shared.pods.lister.by_index("node", self._name)), "1")
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         kind = self._find_shared_kind(request)
         if kind is None:
             return await self._shared.transport.watch(request, sink)
@@ -98,7 +98,7 @@ class NodeView:
         if self._sinks.get(kind) is sink:
             del self._sinks[kind]
 
-    def _find_shared_kind(self, request: Request) -> type | None:
+    def _find_shared_kind(self, request: ApiRequest) -> type | None:
         shared = {
             ("pods", f"spec.nodeName={self._name}"): Pod,
             ("nodes", f"metadata.name={self._name}"): Node,

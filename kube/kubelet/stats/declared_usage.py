@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
+from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, RuntimeContainerStats
 
 _NANO: Final = 1e9
 
@@ -30,8 +30,8 @@ def override_measured_usage(
 
 
 def _override_container_usage(
-    stats: ContainerStats, amounts: Mapping[str, float], before: CpuUsage | None, now: float
-) -> ContainerStats:
+    stats: RuntimeContainerStats, amounts: Mapping[str, float], before: CpuUsage | None, now: float
+) -> RuntimeContainerStats:
     if "cpu" in amounts:
         last, cores = before or stats.cpu or CpuUsage(now, 0), max(int(amounts["cpu"] * _NANO), 0)
         used = (last.usage_core_nano_seconds or 0) + int(cores * max(now - last.timestamp, 0))

@@ -10,13 +10,13 @@ from typing import Final
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import to_seconds
 from kube.base.metrics import Metrics, Sample
-from kube.cri.stats import ContainerStats, PodSandboxStats
+from kube.cri.stats import PodSandboxStats, RuntimeContainerStats
 from kube.kubelet.stats.usage import NodeUsage, running_since
 
 _POD_LABELS: Final = ("pod", "namespace")
 _CONTAINER_LABELS: Final = ("container", "pod", "namespace")
 
-Owner = tuple[tuple[str, ...], NodeUsage | PodSandboxStats | ContainerStats]
+Owner = tuple[tuple[str, ...], NodeUsage | PodSandboxStats | RuntimeContainerStats]
 """The label values and the usage of a node, pod or container."""
 
 

@@ -28,7 +28,7 @@ POLL_SECONDS: Final = 30.0
 _REJECTION_CONDITION_TYPES: Final = {"Denied": "denied", "Failed": "failed"}
 
 
-class Credential(msgspec.Struct, frozen=True):
+class PodCredential(msgspec.Struct, frozen=True):
     """A private key and certificate chain in PEM. ``refresh_at`` is the time at which they should be renewed."""
 
     key: bytes
@@ -39,7 +39,7 @@ class Credential(msgspec.Struct, frozen=True):
 class _CertificateState(msgspec.Struct):
     """The state of one pod certificate: the current credential, and the pending request with its private key."""
 
-    current: Credential | None = None
+    current: PodCredential | None = None
     request: str = ""
     key: bytes = b""
     refusal: str = ""
@@ -53,7 +53,7 @@ class PodCertificateManager:
 
     async def get_credential(
         self, pod: Pod, volume: str, index: int, source: PodCertificateProjection
-    ) -> tuple[Credential, float]:
+    ) -> tuple[PodCredential, float]:
         """Returns the latest credential for a volume source, and the time at which to call again. Raises
         ApiError, or ValueError until a certificate is issued.
         """
@@ -118,7 +118,7 @@ class PodCertificateManager:
                 record.refusal = f"PodCertificateRequest was permanently {verb}: {why}"
             elif each.type == "Issued" and status.begin_refresh_at is not None:
                 chain = pem.normalize_certificates(status.certificate_chain.encode())
-                record.current = Credential(record.key, chain, to_seconds(status.begin_refresh_at))
+                record.current = PodCredential(record.key, chain, to_seconds(status.begin_refresh_at))
                 record.request = ""
 
 

@@ -8,7 +8,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType, field
 from msgspec.structs import fields, force_setattr
 
 from kube.api.helpers.nodes import ZONE_LABEL
-from kube.apimachinery.config_files import FieldError, Path
+from kube.apimachinery.config_files import ConfigFieldError, Path
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.names import name_is_dns_label
 from kube.base.durations import Span
@@ -57,9 +57,9 @@ class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if (self.poisson is not None) + (self.burst is not None) + bool(self.trace) != 1:
             raise ValueError("arrivals need one of poisson, burst and trace")
         if self.every is not None and (self.burst is None or self.every <= 0):
-            raise FieldError("every", "the time between bursts requires burst, and must be above 0 s")
+            raise ConfigFieldError("every", "the time between bursts requires burst, and must be above 0 s")
         if self.until is not None and (self.trace or self.until <= self.begin):
-            raise FieldError("until", "until must be later than from, and can't be used with a trace")
+            raise ConfigFieldError("until", "until must be later than from, and can't be used with a trace")
 
 
 class ScenarioWorkload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -74,7 +74,7 @@ class ScenarioWorkload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     def __post_init__(self) -> None:
         for problem in name_is_dns_label(self.name):
-            raise FieldError("name", problem)
+            raise ConfigFieldError("name", problem)
         if self.manifest is UNSET and not (self.arrivals and self.arrivals.trace):
             raise ValueError("manifest is missing, and only a workload with arrivals from a trace needs none")
         if self.lifetime is not None:
@@ -130,19 +130,19 @@ class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
         if sum(getattr(self, name) not in (None, "") for name in _ACTIONS) != 1:
             raise ValueError(f"a step has exactly one of {', '.join(_ACTIONS)}")
         if bool(self.scale) != (self.replicas is not None):
-            raise FieldError("replicas", "scale and replicas are given together")
+            raise ConfigFieldError("replicas", "scale and replicas are given together")
         for option in fields(self):
             actions = _ACTIONS_BY_OPTION.get(option.encode_name, _ACTIONS)
             if getattr(self, option.name) is not None and self.action not in actions:
-                raise FieldError(
+                raise ConfigFieldError(
                     option.encode_name, f"only a step with {' or '.join(actions)} has this field"
                 )
         if not any(self.count_upgrade_slots(100)):
-            raise FieldError("maxSurge", "maxSurge and maxUnavailable can't both be 0")
+            raise ConfigFieldError("maxSurge", "maxSurge and maxUnavailable can't both be 0")
         if self.boot is not None and self.boot >= MAX_NODE_PROVISION_SECONDS:
-            raise FieldError("boot", "a node must boot in less than 15m")
+            raise ConfigFieldError("boot", "a node must boot in less than 15m")
         if self.timeout is not None and self.timeout <= 0:
-            raise FieldError("timeout", "it must be longer than 0 s")
+            raise ConfigFieldError("timeout", "it must be longer than 0 s")
 
     def count_upgrade_slots(self, size: int) -> tuple[int, int]:
         """Returns maxSurge and maxUnavailable for a pool of ``size`` nodes. As in a Deployment, percentages
@@ -199,7 +199,7 @@ class ScenarioExpectation(Struct, frozen=True, kw_only=True, forbid_unknown_fiel
                 "it needs one of minReady, maxDowntime, maxRecovery, maxUnserved, maxWait, maxCost and stepsComplete"
             )
         if self.workload and is_for_cluster:
-            raise FieldError(
+            raise ConfigFieldError(
                 "workload",
                 "maxWait, maxCost and stepsComplete concern the whole cluster: give them an entry of their own",
             )
@@ -227,7 +227,7 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.duration <= 0:
-            raise FieldError("duration", "the duration must be longer than 0 s")
+            raise ConfigFieldError("duration", "the duration must be longer than 0 s")
         if not self.origin and not self.nodes:
             raise ValueError("nodes is missing")
         if not (self.origin or self.workloads or self.steps):

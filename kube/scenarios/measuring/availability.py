@@ -22,7 +22,7 @@ from kube.scenarios.measuring.control_plane import QuorumTracker
 from kube.scenarios.measuring.periods import TimeWeightedGauge
 from kube.scenarios.names import format_reference, object_reference
 from kube.snapshots.marks import ABSENT_OWNER
-from kube.why.evidence import Finding, PodEvidence
+from kube.why.evidence import PodEvidence, WhyFinding
 from kube.why.findings import collect_findings
 
 CONTROLLERS: Final = (Deployment, ReplicaSet, StatefulSet, DaemonSet, ReplicationController)
@@ -71,7 +71,7 @@ class AvailabilityGapRecord(Struct, kw_only=True):
     def lowest_ready_ratio(self) -> float:
         return self.ready / self.desired if self.desired else 1.0
 
-    def add_gap_causes(self, found: Iterable[Finding]) -> None:
+    def add_gap_causes(self, found: Iterable[WhyFinding]) -> None:
         """Adds causes to the gap. If there are too many, only the first cause and the most recent causes are kept."""
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MAX_CAUSES]:
@@ -202,7 +202,7 @@ class AvailabilityTracker:
         self._pods: dict[str, tuple[WorkloadAvailabilityStats, bool]] = {}
         """Maps each pod's UID to its workload and whether the pod counts as ready."""
         self._on_node: dict[str, dict[str, Pod]] = defaultdict(dict)
-        self._lost_nodes: dict[str, Finding] = {}
+        self._lost_nodes: dict[str, WhyFinding] = {}
         """The lost nodes. Their pods count as not ready regardless of pod status."""
 
     def record_initial_state(self, epoch: float) -> None:
@@ -259,7 +259,7 @@ class AvailabilityTracker:
         if was_ready and not is_ready:
             self._record_ready_replica_loss(now, replicas, pod)
 
-    def record_node_failure(self, now: float, name: str, loss: Finding | None) -> None:
+    def record_node_failure(self, now: float, name: str, loss: WhyFinding | None) -> None:
         """Records that a node was lost or has recovered. ``loss`` is the cause (power loss or removal), or
         None for a recovery.
         """
@@ -335,9 +335,9 @@ class AvailabilityTracker:
         gone = self._lost_nodes.get(pod.spec.node_name)
         found = (gone,) if gone else collect_findings(PodEvidence(pod, self.epoch + now))[:1]
         if not found and pod.metadata.uid not in self._pods:
-            found = (Finding("Deleted", "The pod was deleted."),)
+            found = (WhyFinding("Deleted", "The pod was deleted."),)
         if replicas.kind == "Pod" and pod.metadata.deletion_timestamp is not None:
-            found += (Finding("NoController", "No controller that runs here creates the pod again."),)
+            found += (WhyFinding("NoController", "No controller that runs here creates the pod again."),)
         gap.add_gap_causes(found)
         for losses in self.windows.values():
             loss = losses.setdefault(replicas, ReplicaLoss(replicas.ready + 1, replicas.ready, gap))

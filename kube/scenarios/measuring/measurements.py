@@ -14,7 +14,7 @@ from kube.scenarios.measuring.load import LoadTracker, is_held_at_maximum
 from kube.scenarios.measuring.periods import TimeWeightedGauge
 from kube.scenarios.measuring.pod_log import PodTimeline
 from kube.scenarios.names import format_reference
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 
 _MAX_WARNINGS: Final = 100
 _TRACKED_KINDS: Final = (
@@ -104,7 +104,7 @@ class ScenarioMeasurements:
         if old is not None and new is None:
             name = old.metadata.name
             self.tracker.record_node_failure(
-                now, name, Finding("NodeRemoved", f"Its node {name} was removed.")
+                now, name, WhyFinding("NodeRemoved", f"Its node {name} was removed.")
             )
         elif old is None and new is not None:
             self.tracker.record_node_failure(now, new.metadata.name, None)

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from kube.scenarios.ledger import NOT_ASKED, LedgerEntry, Outcome, compute_verdict
 from kube.scenarios.reporting.unchecked import describe_unchecked
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 
 
 class SimulationAnswer(Struct, frozen=True, kw_only=True):
@@ -27,7 +27,7 @@ def build_answer(
     summary: str,
     table: tuple[tuple[str, ...], Iterable[tuple[str, ...]]],
     findings: Iterable[str],
-    result: Result,
+    result: ScenarioResult,
 ) -> SimulationAnswer:
     """Derives the outcome from the ledger, and qualifies the summary if the ledger does not fully support it.
     ``table`` is (headings, rows).

@@ -12,7 +12,7 @@ from kube.scenarios.ledger import (
     NOT_ASKED,
     NOT_TRIED,
     NOTHING_CHECKED,
-    Ledger,
+    EvidenceLedger,
     Omission,
 )
 from kube.scenarios.measuring.control_plane import find_control_plane_nodes
@@ -114,7 +114,7 @@ def _find_unschedulable_pods(simulator: Simulator, trial: Trial) -> list[str]:
     return [each.subject for each in pending if each.pod.metadata.uid in waiting]
 
 
-def _record_pods(ledger: Ledger, trial: Trial, control_plane: set[str]) -> set[str]:
+def _record_pods(ledger: EvidenceLedger, trial: Trial, control_plane: set[str]) -> set[str]:
     """Matches each pod of the input with one that has a node in the end. Returns those that have no match."""
     places = Counter(trial.placed)
     replicas = {each.name: each for each in trial.result.availability}

@@ -38,7 +38,7 @@ from kube.kubelet.container import all_containers
 from kube.scenarios import cross_checks
 from kube.scenarios.coverage import is_job_pod
 from kube.scenarios.inputs.origin import SourceCluster, find_min_replicas
-from kube.scenarios.ledger import NOT_ASKED, NOT_TRIED, Ledger, Omission
+from kube.scenarios.ledger import NOT_ASKED, NOT_TRIED, EvidenceLedger, Omission
 from kube.scenarios.measuring.availability import is_long_running_workload
 from kube.scenarios.names import find_object_by_reference, format_name_list, object_reference
 from kube.scenarios.questions.answer import SimulationAnswer, build_answer
@@ -153,7 +153,7 @@ def _is_manifest(target: str | Path) -> bool:
     return isinstance(target, Path) or is_url(target)
 
 
-def _record_evidence(trial: Trial, names: Collection[str]) -> Ledger:
+def _record_evidence(trial: Trial, names: Collection[str]) -> EvidenceLedger:
     """Records the nodes, and the pods whose room was taken into account."""
     ledger = trial.open_ledger(irrelevant=("no-budgets",))
     for node in trial.nodes:

@@ -18,7 +18,7 @@ from kube.scenarios.ledger import (
     NOT_TRIED,
     NOTHING_CHECKED,
     OWNER_REASONS,
-    Ledger,
+    EvidenceLedger,
     LedgerEntry,
     Omission,
     compute_verdict,
@@ -28,7 +28,7 @@ from kube.scenarios.questions.answer import SimulationAnswer, build_answer
 from kube.scenarios.questions.simulator import Simulator
 from kube.scenarios.reporting.verdict import MIN_GROUP_SIZE
 from kube.scenarios.reporting.words import pluralize
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 from kube.scenarios.trial import Trial
 from kube.scenarios.virtual_cluster import ScenarioWorld
 
@@ -114,7 +114,7 @@ def check_workloads_survive_outages(simulator: Simulator, needed: ReadyThreshold
     return build_answer(entries, _format_summary(entries, len(judged), tried), table, findings, drains.result)
 
 
-def _iter_zone_loss_impacts(zone: str, result: Result, needed: ReadyThreshold) -> Iterator[_Impact]:
+def _iter_zone_loss_impacts(zone: str, result: ScenarioResult, needed: ReadyThreshold) -> Iterator[_Impact]:
     if loss := result.control_plane_loss:
         cause = f"Without {format_name_list(loss.nodes)}, the control plane has lost {loss.what}, so no pod is replaced and no Service is updated."
         yield _Impact(_CONTROL_PLANE, _ZONE_LOSS, zone, cause)
@@ -155,7 +155,7 @@ def _iter_drain_impacts(drains: Trial, needed: ReadyThreshold) -> Iterator[_Impa
             )
 
 
-def _record_nodes(ledger: Ledger, drains: Trial) -> list[_Impact]:
+def _record_nodes(ledger: EvidenceLedger, drains: Trial) -> list[_Impact]:
     """Records the drain of each node, and returns the blocked ones."""
     blocked = []
     for node in drains.input_nodes:
@@ -177,7 +177,11 @@ def _record_nodes(ledger: Ledger, drains: Trial) -> list[_Impact]:
 
 
 def _record_pods(
-    ledger: Ledger, drains: Trial, impacts: Sequence[_Impact], needed: ReadyThreshold, failed_jobs: set[str]
+    ledger: EvidenceLedger,
+    drains: Trial,
+    impacts: Sequence[_Impact],
+    needed: ReadyThreshold,
+    failed_jobs: set[str],
 ) -> set[str]:
     """Gives each pod the outcome of its workload. Returns the workloads whose survival could be observed."""
     harms = {

@@ -28,7 +28,7 @@ from kube.scenarios.reporting.words import (
     format_rate,
     pluralize,
 )
-from kube.scenarios.result import Outage, Result
+from kube.scenarios.result import Outage, ScenarioResult
 
 GENERATOR_META_TAG: Final = '<meta name="generator" content="kube simulate">'
 """Identifies an HTML file as a generated report."""
@@ -43,13 +43,13 @@ class _ChartSpec(Struct, frozen=True):
 
     heading: str
     remark: str
-    series: Callable[[Result], Series]
+    series: Callable[[ScenarioResult], Series]
     draw: Callable[[Series, ChartScale], str]
     text: Callable[[float], str]
     """Formats a y-axis value."""
 
 
-def _select_longest_waits(result: Result) -> Series:
+def _select_longest_waits(result: ScenarioResult) -> Series:
     longest = sorted(result.wait, key=lambda name: -max(result.wait[name], default=0))[:_MAX_LINES]
     return {name: values for name, values in result.wait.items() if name in longest}
 
@@ -89,7 +89,7 @@ _CHARTS: Final = (
 )
 
 
-def render_html_report(results: Sequence[Result]) -> str:
+def render_html_report(results: Sequence[ScenarioResult]) -> str:
     """Returns the HTML page. Multiple results are shown side by side with the same scales."""
     names = " and ".join([result.name for result in results])
     return f"""<!doctype html>
@@ -109,7 +109,7 @@ def render_html_report(results: Sequence[Result]) -> str:
 """
 
 
-def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
+def _render_report_body(results: Sequence[ScenarioResult]) -> Iterator[str]:
     yield f'<header class="columns">{_render_div_per_result(results, _render_heading)}</header>'
     yield f'<section class="columns">{_render_div_per_result(results, _render_verdict)}</section>'
     if len(results) == 1:
@@ -127,7 +127,7 @@ def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _build_load_chart(name: str) -> _ChartSpec:
-    def series(result: Result) -> Series:
+    def series(result: ScenarioResult) -> Series:
         found = [each for each in result.load if each.name == name]
         return {"capacity of the ready pods": found[0].capacity, "load": found[0].load} if found else {}
 
@@ -136,7 +136,7 @@ def _build_load_chart(name: str) -> _ChartSpec:
     )
 
 
-def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> Iterator[str]:
+def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[ScenarioResult]) -> Iterator[str]:
     yield '<section class="columns charts">'
     for kind in kinds:
         stacked = kind.draw is not charts.draw_line_chart
@@ -147,16 +147,16 @@ def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> It
     yield "</section>"
 
 
-def _render_div_per_result(results: Sequence[Result], part: Callable[[Result], str]) -> str:
+def _render_div_per_result(results: Sequence[ScenarioResult], part: Callable[[ScenarioResult], str]) -> str:
     return "".join([f'<div data-name="{escape(each.name)}">{part(each)}</div>' for each in results])
 
 
-def _render_heading(result: Result) -> str:
+def _render_heading(result: ScenarioResult) -> str:
     lasted = format_title(result).removeprefix(f"{result.name}: ")
     return f"<h1>{escape(result.name)}</h1><p>{escape(result.description)}</p><p>{escape(lasted)}</p>"
 
 
-def _render_verdict(result: Result) -> str:
+def _render_verdict(result: ScenarioResult) -> str:
     checks = [
         f'<p><b class="{each.outcome}">{each.outcome}</b> {escape(f"{each.what}: {each.detail}")}</p>'
         for each in result.expectations
@@ -173,7 +173,7 @@ def _render_verdict(result: Result) -> str:
     )
 
 
-def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
+def _render_replica_table(result: ScenarioResult, results: Sequence[ScenarioResult]) -> str:
     """Renders each workload's ready replicas as a sparkline, and lists why replicas were unavailable."""
     named, grouped = verdict.group_expected_gaps(verdict.sort_workloads_by_severity(result))
     calm = [name for name, each in named if not each.gaps]
@@ -203,7 +203,7 @@ def _render_paragraphs(texts: Iterable[str]) -> str:
     return "".join([f"<p>{escape(text)}</p>" for text in texts])
 
 
-def _render_key_figures(result: Result) -> str:
+def _render_key_figures(result: ScenarioResult) -> str:
     tiles = [
         f"<div><dd>{escape(value)}</dd><dt>{escape(name)}</dt></div>"
         for name, value in format_key_figures(result)
@@ -216,7 +216,9 @@ def _max_series_value(series: Series, *, stacked: bool) -> float:
     return max([sum(column) if stacked else max(column) for column in columns], default=0.0)
 
 
-def _build_chart_scale(result: Result, results: Sequence[Result], top: float, kind: _ChartSpec) -> ChartScale:
+def _build_chart_scale(
+    result: ScenarioResult, results: Sequence[ScenarioResult], top: float, kind: _ChartSpec
+) -> ChartScale:
     steps = [
         Outage(begin=each.begin, end=each.begin, what=each.what) for each in result.steps if not each.node
     ]
@@ -229,7 +231,7 @@ def _build_chart_scale(result: Result, results: Sequence[Result], top: float, ki
     )
 
 
-def _render_node_heatmap(result: Result, results: Sequence[Result]) -> str:
+def _render_node_heatmap(result: ScenarioResult, results: Sequence[ScenarioResult]) -> str:
     scale = _build_chart_scale(result, results, 1.0, _CHARTS[0])
     width = charts.WIDTH * 2 if len(results) == 1 else charts.WIDTH
     steps = "".join([f'<i class="f{level}"></i>' for level in range(charts.UTILIZATION_COLOR_LEVELS + 1)])
@@ -240,7 +242,7 @@ def _render_node_heatmap(result: Result, results: Sequence[Result]) -> str:
     )
 
 
-def _render_workload_table(results: Sequence[Result]) -> str:
+def _render_workload_table(results: Sequence[ScenarioResult]) -> str:
     """Renders a single table in which each workload's rows from all runs are adjacent."""
     heads: tuple[str, ...] = WORKLOAD_HEADINGS
     rows: list[tuple[str, ...]] = []
@@ -270,7 +272,7 @@ def _render_table_row(tag: str, cells: Sequence[str]) -> str:
     return f"<tr>{''.join([f'<{tag}>{escape(cell)}</{tag}>' for cell in cells])}</tr>"
 
 
-def _render_scenario_source(result: Result) -> str:
+def _render_scenario_source(result: ScenarioResult) -> str:
     made = f"kube-actors {result.version}, Kubernetes {result.kubernetes_version}, {result.clock} time"
     return (
         f"<details><summary>The scenario</summary><pre>{escape(result.scenario)}</pre></details>"

@@ -16,7 +16,7 @@ from kube.scenarios.reporting.words import (
     format_percent_floor,
     pluralize,
 )
-from kube.scenarios.result import Result, WorkloadResult
+from kube.scenarios.result import ScenarioResult, WorkloadResult
 
 MAX_TEXT_ROWS: Final = 20
 WORKLOAD_HEADINGS: Final = (
@@ -25,7 +25,7 @@ WORKLOAD_HEADINGS: Final = (
 )
 
 
-def format_title(result: Result) -> str:
+def format_title(result: ScenarioResult) -> str:
     """Returns a title such as ``zone-failure: 30m, 12 nodes, seed 1``."""
     lasted = format_duration(result.simulated)
     if result.simulated < result.duration:
@@ -34,7 +34,7 @@ def format_title(result: Result) -> str:
     return f"{result.name}: {lasted}, {nodes}, seed {result.seed}"
 
 
-def select_eventful_workloads(result: Result) -> list[WorkloadResult]:
+def select_eventful_workloads(result: ScenarioResult) -> list[WorkloadResult]:
     """Returns the workloads to whose pods something happened, worst first if there are too many to list. A dump
     has many others.
     """
@@ -73,7 +73,7 @@ class KeyFigure(NamedTuple):
         return "-" if self.value is None else self.write(self.value)
 
 
-def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterator[KeyFigure]:
+def _compute_summary_figures(result: ScenarioResult, resources: Iterable[str]) -> Iterator[KeyFigure]:
     workloads, replicas = result.workloads, select_judged_workloads(result)
     yield KeyFigure(
         "lowest share of ready replicas",
@@ -109,7 +109,7 @@ def _format_tenths(value: float) -> str:
     return f"{value:,.1f}".removesuffix(".0")
 
 
-def format_key_figures(result: Result) -> Iterator[tuple[str, str]]:
+def format_key_figures(result: ScenarioResult) -> Iterator[tuple[str, str]]:
     """Returns the key figures as (name, formatted value) pairs."""
     return (
         (each.name, each.text)
@@ -118,7 +118,7 @@ def format_key_figures(result: Result) -> Iterator[tuple[str, str]]:
     )
 
 
-def build_comparison_table(results: Sequence[Result]) -> tuple[list[str], list[list[str]]]:
+def build_comparison_table(results: Sequence[ScenarioResult]) -> tuple[list[str], list[list[str]]]:
     """Returns the headings and rows of a comparison table. Each run after the first has an extra column with
     its difference from the first run.
     """
@@ -151,7 +151,7 @@ def _format_difference(first: KeyFigure, other: KeyFigure) -> str:
     return "0" if text == other.write(0) else f"{'+' if change > 0 else '-'}{text}"
 
 
-def format_cost_summary(result: Result) -> str:
+def format_cost_summary(result: ScenarioResult) -> str:
     """Returns the node-hours and, if the nodes have prices, their cost in total and per hour."""
     if result.cost is None:
         return f"{format_money(result.node_hours)} node-hours."
@@ -162,7 +162,7 @@ def format_cost_summary(result: Result) -> str:
     )
 
 
-def describe_non_availability_problems(result: Result) -> Iterator[str]:
+def describe_non_availability_problems(result: ScenarioResult) -> Iterator[str]:
     """Yields summary lines for the problems that are not already reported as a workload outage, such as
     warnings, stuck pods and objects that the API server rejected.
     """

@@ -20,7 +20,7 @@ from kube.scenarios.reporting.words import (
 from kube.scenarios.result import (
     Availability,
     AvailabilityGap,
-    Result,
+    ScenarioResult,
     StepResult,
 )
 
@@ -37,7 +37,7 @@ def is_ownerless(entry: LedgerEntry) -> bool:
     return entry.outcome == "unchecked" and not OWNER_REASONS.isdisjoint(entry.reasons)
 
 
-def select_judged_workloads(result: Result) -> list[Availability]:
+def select_judged_workloads(result: ScenarioResult) -> list[Availability]:
     ownerless = {each.subject for each in result.ledger if is_ownerless(each)}
     return [each for each in result.availability if each.name not in ownerless]
 
@@ -46,7 +46,7 @@ def _count_phrases(*found: tuple[int, str, str]) -> list[str]:
     return [f"{pluralize(number, noun)} {what}" for number, noun, what in found if number]
 
 
-def describe_problems(result: Result) -> list[str]:
+def describe_problems(result: ScenarioResult) -> list[str]:
     """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst problem."""
     workloads = select_judged_workloads(result)
     states = Counter(map(_availability_severity, workloads))
@@ -72,7 +72,7 @@ def describe_problems(result: Result) -> list[str]:
     ]
 
 
-def describe_other_problems(result: Result) -> list[str]:
+def describe_other_problems(result: ScenarioResult) -> list[str]:
     """Returns a phrase for each type of problem other than missing replicas and failed expectations."""
     rows, long_running = result.workloads, {each.workload or each.name for each in result.availability}
     waited = result.waits.longest
@@ -105,7 +105,7 @@ def describe_other_problems(result: Result) -> list[str]:
     ]
 
 
-def format_headline(result: Result) -> str:
+def format_headline(result: ScenarioResult) -> str:
     """Returns the ledger's verdict, followed by the problems that were observed."""
     sentences = [", ".join(describe_problems(result))]
     if result.outcome == "unchecked":
@@ -124,7 +124,7 @@ def format_headline(result: Result) -> str:
     return text
 
 
-def find_scarcest_resource(result: Result) -> str:
+def find_scarcest_resource(result: ScenarioResult) -> str:
     """Returns the resource with the highest peak utilization. If the scheduler reported insufficient
     resources, only those are considered.
     """
@@ -177,7 +177,7 @@ def _is_node_loss(gap: AvailabilityGap) -> bool:
     return any(each.reason in ("NodeOff", "NodeRemoved") for each in gap.causes)
 
 
-def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
+def sort_workloads_by_severity(result: ScenarioResult) -> list[tuple[str, Availability]]:
     """Returns (display name, availability) pairs, worst first."""
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(
@@ -230,7 +230,7 @@ def _describe_gap(gap: AvailabilityGap, each: Availability) -> str:
     return f"{state} at {format_duration(gap.begin)}, recovered after {format_approximate_duration(gap.end - gap.begin)}."
 
 
-def describe_steps(result: Result) -> Iterator[str]:
+def describe_steps(result: ScenarioResult) -> Iterator[str]:
     """Yields a line for each step, and for what the steps destroyed. For a node-by-node drain, only nodes whose drain was blocked get their own line."""
     if loss := result.control_plane_loss:
         yield (

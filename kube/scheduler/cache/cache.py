@@ -33,7 +33,7 @@ class AssignedPod(Struct, eq=False, gc=False):
     assumed: bool
 
 
-class Cache:
+class SchedulerCache:
     """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are undone."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:

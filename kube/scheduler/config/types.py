@@ -12,14 +12,14 @@ VERSION: Final = "kubescheduler.config.k8s.io/v1"
 KIND: Final = "KubeSchedulerConfiguration"
 
 
-class Plugin(Struct, frozen=True):
+class PluginEntry(Struct, frozen=True):
     name: str
     weight: int = 0
 
 
 class PluginSet(Struct, frozen=True):
-    enabled: tuple[Plugin, ...] = ()
-    disabled: tuple[Plugin, ...] = ()
+    enabled: tuple[PluginEntry, ...] = ()
+    disabled: tuple[PluginEntry, ...] = ()
 
 
 class Plugins(Struct, frozen=True, rename="camel"):

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from kube.api.types.resource_v1 import AllocationResult, ResourceClaim
 from kube.apimachinery.quantity import parse_quantity
-from kube.scheduler.devices.change_log import MAX_ENTRIES, ChangeLog
+from kube.scheduler.devices.change_log import MAX_ENTRIES, DeviceChangeLog
 from kube.scheduler.devices.inventory import DeviceId, NodeDeviceInventory
 
 
@@ -31,7 +31,7 @@ class AllocatedDevices:
         self._written: dict[str, AllocationResult] = {}
         """The allocations stored in the API, by claim UID."""
         self._decided: dict[str, _InFlightAllocation] = {}
-        self.changes: ChangeLog[DeviceId] = ChangeLog()
+        self.changes: DeviceChangeLog[DeviceId] = DeviceChangeLog()
         """A log of the devices that were allocated or released."""
 
     def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:

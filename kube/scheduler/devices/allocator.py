@@ -22,7 +22,7 @@ from kube.scheduler.devices.inventory import CandidateDevices, DeviceId, PooledD
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.requests import (
     MAX_DEVICES_PER_CLAIM,
-    AllocationError,
+    DeviceAllocationError,
     ResolvedRequest,
     describe_request,
     namespaced_name,
@@ -61,7 +61,7 @@ class DeviceAllocator(Struct, frozen=True, eq=False):
         try:
             return search.run()
         except _TooManyDevicesError:
-            raise AllocationError("allocation max size exceeded") from None
+            raise DeviceAllocationError("allocation max size exceeded") from None
 
 
 class _AllocationSearch:
@@ -101,7 +101,7 @@ class _AllocationSearch:
                 request = describe_request(
                     self._claims[claim], alternatives[0].parent or alternatives[0].name
                 )
-                raise AllocationError(
+                raise DeviceAllocationError(
                     f"{request}: adding {least} devices exceeds the claim limit of {MAX_DEVICES_PER_CLAIM},"
                     f" with {total} already accounted for"
                 )
@@ -211,7 +211,7 @@ class _AllocationSearch:
         for pool in self._inventory.pools:
             if pool.fault:
                 which = describe_request(self._claims[claim], request.name)
-                raise AllocationError(
+                raise DeviceAllocationError(
                     f"{which}: asks for all devices, but resource pool {'/'.join(pool.id)} {pool.fault}"
                 )
         return [
@@ -225,7 +225,9 @@ class _AllocationSearch:
     def _enforce_search_step_limit(self) -> None:
         self._steps += 1
         if self._steps > MAX_SEARCH_STEPS:
-            raise AllocationError(f"node {self._node.metadata.name}: timed out trying to allocate devices")
+            raise DeviceAllocationError(
+                f"node {self._node.metadata.name}: timed out trying to allocate devices"
+            )
 
     def _can_device_satisfy_request(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
         """Returns whether the device can satisfy the request, ignoring the devices that this search has

@@ -17,7 +17,7 @@ from kube.api.types.resource_v1 import (
 from kube.apimachinery.errors import ApiError, is_conflict
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.typed import TypedClient
-from kube.scheduler.devices.requests import AllocationError
+from kube.scheduler.devices.requests import DeviceAllocationError
 from kube.scheduler.framework.handle import FrameworkHandle
 
 MAX_WRITE_ATTEMPTS: Final = 5
@@ -66,13 +66,13 @@ class ResourceClaimBinder:
                     raise
             claim = await client.get(ResourceClaim, metadata.name, namespace=metadata.namespace)
             if claim.metadata.uid != metadata.uid or claim.metadata.deletion_timestamp is not None:
-                raise AllocationError(f"claim {name} got deleted in the meantime")
+                raise DeviceAllocationError(f"claim {name} got deleted in the meantime")
             held = claim.status.allocation
             if decided is not None and held is not None and held.devices == decided.devices:
                 decided = None  # another pod of the group already wrote the allocation
             elif (decided is None) == (held is None):
                 how = "deallocated" if decided is None else "allocated"
-                raise AllocationError(f"claim {name} got {how} elsewhere in the meantime")
+                raise DeviceAllocationError(f"claim {name} got {how} elsewhere in the meantime")
         raise AssertionError("the last try returns or raises")
 
     async def create_extended_resource_claim(

@@ -8,7 +8,7 @@ K = TypeVar("K", bound=Hashable)
 MAX_ENTRIES: Final = 100_000
 
 
-class ChangeLog(Generic[K]):
+class DeviceChangeLog(Generic[K]):
     """A log that keeps only the latest change of each key. Beyond ``MAX_ENTRIES`` keys, the oldest are dropped."""
 
     def __init__(self) -> None:

@@ -10,7 +10,7 @@ from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.capacity import compute_consumed_capacity, has_free_capacity
 from kube.scheduler.devices.constraints import DeviceClaimConstraint
 from kube.scheduler.devices.inventory import Counters, DeviceId, Pool, PooledDevice, PoolId
-from kube.scheduler.devices.requests import AllocationError, ResolvedRequest, describe_request
+from kube.scheduler.devices.requests import DeviceAllocationError, ResolvedRequest, describe_request
 
 
 class ChosenDevice(Struct, frozen=True, eq=False):
@@ -133,7 +133,7 @@ class PartialAllocation:
                 if not request.count:
                     which = f"{describe_request(self._claims[claim], request.name)}: cannot add device"
                     why = "because a claim constraint would not be satisfied"
-                    raise AllocationError(f"{which} {'/'.join(pooled.id)} {why}")
+                    raise DeviceAllocationError(f"{which} {'/'.join(pooled.id)} {why}")
                 return False
             added.append(constraint)
         return True

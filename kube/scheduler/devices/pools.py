@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Node, NodeSelector
 from kube.api.types.resource_v1 import Counter as Amount
 from kube.api.types.resource_v1 import Device, ResourceSlice
 from kube.apimachinery.quantity import parse_quantity
-from kube.scheduler.devices.change_log import ChangeLog
+from kube.scheduler.devices.change_log import DeviceChangeLog
 from kube.scheduler.devices.inventory import (
     INCOMPLETE,
     INVALID,
@@ -63,7 +63,7 @@ class DevicePools:
         """The device pools whose shared counters are incomplete or invalid."""
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
-        self._changes: ChangeLog[str] = ChangeLog()
+        self._changes: DeviceChangeLog[str] = DeviceChangeLog()
         for each in slices:
             self.on_slice_changed(None, each)
 
@@ -141,7 +141,7 @@ class DevicePools:
                 self._changes.record_changed_key("")
 
     @property
-    def node_change_log(self) -> ChangeLog[str]:
+    def node_change_log(self) -> DeviceChangeLog[str]:
         """The log of node names whose pools changed. An empty string means all nodes."""
         self._check_pool_validity()
         return self._changes

@@ -20,7 +20,7 @@ MAX_DEVICES_PER_CLAIM: Final = 32
 DeviceClassLookup = Callable[[str], DeviceClass | None]
 
 
-class AllocationError(Exception):
+class DeviceAllocationError(Exception):
     """An error in a claim or device that would occur on any node. The message is the same as in Kubernetes."""
 
 
@@ -79,10 +79,10 @@ def _resolve_request(
 ) -> ResolvedRequest:
     found = class_of(wanted.device_class_name)
     if found is None:
-        raise AllocationError(f"request {name}: device class {wanted.device_class_name} does not exist")
+        raise DeviceAllocationError(f"request {name}: device class {wanted.device_class_name} does not exist")
     mode = wanted.allocation_mode or "ExactCount"
     if mode not in ("ExactCount", "All"):
-        raise AllocationError(
+        raise DeviceAllocationError(
             f"claim {namespaced_name(claim)}, request {name}: unsupported count mode {mode}"
         )
     return ResolvedRequest(name, parent, found, wanted, 0 if mode == "All" else wanted.count or 1)

@@ -20,7 +20,7 @@ _HINT = (
 )
 
 
-class SelectorError(Exception):
+class DeviceSelectorError(Exception):
     """A selector could not be compiled or evaluated. The message matches Kubernetes."""
 
 
@@ -39,7 +39,7 @@ class SelectorEvaluator:
         """
         for number, selector in enumerate(selectors):
             if selector.cel is None:
-                raise SelectorError(
+                raise DeviceSelectorError(
                     f"{owner}: selector #{number}: CEL expression empty (unsupported selector type?)"
                 )
             metadata = pooled.slice.metadata
@@ -49,11 +49,13 @@ class SelectorEvaluator:
                 try:
                     found = self._results[key] = self._evaluate_for_device(selector.cel.expression, pooled)
                 except CompileError as error:
-                    raise SelectorError(f"{owner}: selector #{number}: CEL compile error: {error}") from None
+                    raise DeviceSelectorError(
+                        f"{owner}: selector #{number}: CEL compile error: {error}"
+                    ) from None
                 except EvaluationError as error:
                     where = f"{owner}: selector #{number} on device {'/'.join(pooled.id)}"
                     hint = _HINT if isinstance(error, NoSuchKeyError) else ""
-                    raise SelectorError(f"{where}: CEL runtime error: {error}{hint}") from None
+                    raise DeviceSelectorError(f"{where}: CEL runtime error: {error}{hint}") from None
             if not found:
                 return False
         return True

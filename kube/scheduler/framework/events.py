@@ -36,7 +36,7 @@ class ActionType(Flag):
     """Any other change, and every change of an object that is neither a node nor a pod."""
 
 
-class Resource(StrEnum):
+class EventResource(StrEnum):
     """The kinds that the built-in plugins watch. Events for other kinds use the kind's name as a plain string."""
 
     NODE = "Node"
@@ -92,12 +92,12 @@ class ClusterEvent(Struct, frozen=True):
         return self.resource == other.resource and bool(self.action & other.action)
 
 
-NODE_ADD: Final = ClusterEvent(Resource.NODE, ActionType.ADD)
-NODE_DELETE: Final = ClusterEvent(Resource.NODE, ActionType.DELETE)
-ASSIGNED_POD_ADD: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.ADD)
-ASSIGNED_POD_DELETE: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE)
+NODE_ADD: Final = ClusterEvent(EventResource.NODE, ActionType.ADD)
+NODE_DELETE: Final = ClusterEvent(EventResource.NODE, ActionType.DELETE)
+ASSIGNED_POD_ADD: Final = ClusterEvent(EventResource.ASSIGNED_POD, ActionType.ADD)
+ASSIGNED_POD_DELETE: Final = ClusterEvent(EventResource.ASSIGNED_POD, ActionType.DELETE)
 ASSIGNED_POD_UPDATE: Final = ClusterEvent(
-    Resource.ASSIGNED_POD,
+    EventResource.ASSIGNED_POD,
     ActionType.UPDATE_POD_LABEL
     | ActionType.UPDATE_POD_SCALE_DOWN
     | ActionType.UPDATE_POD_TOLERATIONS
@@ -106,7 +106,7 @@ ASSIGNED_POD_UPDATE: Final = ClusterEvent(
     | ActionType.UPDATE_OTHER,
 )
 """The event for any update of a pod that is assigned to a node. The plugins' queueing hints work out what changed."""
-UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.ADD)
+UNSCHEDULED_POD_ADD: Final = ClusterEvent(EventResource.UNSCHEDULED_POD, ActionType.ADD)
 
 
 HintFunction = Callable[[Pod, Any, Any], bool]
@@ -179,7 +179,7 @@ def _metadata_without_volatile_fields(pod: Pod) -> ObjectMeta:
     return replace(pod.metadata, resource_version="", generation=0, managed_fields=(), finalizers=())
 
 
-def classify_pod_update(resource: Resource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
+def classify_pod_update(resource: EventResource, old: Pod, new: Pod) -> tuple[ClusterEvent, ...]:
     """Returns the events for a pod update. An unclassified change is reported as UPDATE_OTHER."""
     found = _NO_ACTION
     if old.metadata.labels != new.metadata.labels:

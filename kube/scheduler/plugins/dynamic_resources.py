@@ -30,12 +30,12 @@ from kube.scheduler.devices.plans import AllocationPlan, AllocationPlanner, Allo
 from kube.scheduler.devices.pod_claims import PodResourceClaimResolver
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.readiness import BindingConditionWaiter
-from kube.scheduler.devices.requests import AllocationError
+from kube.scheduler.devices.requests import DeviceAllocationError
 from kube.scheduler.devices.result import build_allocation_result
-from kube.scheduler.devices.selectors import SelectorError, SelectorEvaluator
+from kube.scheduler.devices.selectors import DeviceSelectorError, SelectorEvaluator
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import Diagnosis
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
@@ -154,7 +154,7 @@ class DynamicResources(VectorPlugin):
                     return None, unresolvable(f"resource claim {name} is in the process of being allocated")
                 waiting.append(claim)
             plans = self._planner.build_plans(pod, waiting)
-        except (ResourceClaimUnavailableError, AllocationError) as error:
+        except (ResourceClaimUnavailableError, DeviceAllocationError) as error:
             return None, unresolvable(str(error))
         if not allocated and not plans:
             return None, SKIP
@@ -180,7 +180,7 @@ class DynamicResources(VectorPlugin):
             asked = (codes == 0) & (claims.plans.key_of[view.rows] == key)
             try:
                 lacking = self._answers.nodes_lacking_devices(plan.waiting, plan.answers, view, asked)
-            except (AllocationError, SelectorError) as error:
+            except (DeviceAllocationError, DeviceSelectorError) as error:
                 raise PluginError(f'running "{self.name}" filter plugin: {error}') from None
             codes[lacking] = _NO_DEVICES
             codes[lacking & (plan.answers.states[view.rows] == HAS_INVALID)] = _INVALID
@@ -312,7 +312,7 @@ class DynamicResources(VectorPlugin):
                     claims.written[uid] = written
                     forget = partial(self._allocated.release_in_flight_allocation, uid)
                     self._claims.when_reached(written.metadata.resource_version, forget)
-        except (ApiError, AllocationError) as error:
+        except (ApiError, DeviceAllocationError) as error:
             return Status(Code.ERROR, (str(error),))
         latest = [
             claims.written.get(each.metadata.uid, each)
@@ -326,12 +326,12 @@ class DynamicResources(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         changed = ActionType.ADD | ActionType.UPDATE_OTHER
         node = ActionType.ADD | ActionType.UPDATE_NODE_LABEL | ActionType.UPDATE_NODE_ALLOCATABLE
-        claims = ClusterEvent(Resource.RESOURCE_CLAIM, changed)
-        own = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM)
+        claims = ClusterEvent(EventResource.RESOURCE_CLAIM, changed)
+        own = ClusterEvent(EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM)
         devices = (
-            ClusterEvent(Resource.NODE, node),
-            ClusterEvent(Resource.DEVICE_CLASS, changed),
-            ClusterEvent(Resource.RESOURCE_SLICE, changed),
+            ClusterEvent(EventResource.NODE, node),
+            ClusterEvent(EventResource.DEVICE_CLASS, changed),
+            ClusterEvent(EventResource.RESOURCE_SLICE, changed),
             ClusterEvent(DeviceTaintRule.__name__, ActionType.UPDATE_OTHER | ActionType.DELETE),
         )
         return (

@@ -24,7 +24,7 @@ from kube.scheduler.framework.events import (
     ActionType,
     ClusterEvent,
     ClusterEventWithHint,
-    Resource,
+    EventResource,
 )
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
@@ -113,7 +113,9 @@ class GangScheduling:
         yield ClusterEventWithHint(UNSCHEDULED_POD_ADD, self._completes_gang)
         yield ClusterEventWithHint(ASSIGNED_POD_ADD, self._completes_gang)
         changes = ActionType.ADD | ActionType.UPDATE_OTHER
-        yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._group_change_may_help)
+        yield ClusterEventWithHint(
+            ClusterEvent(EventResource.POD_GROUP, changes), self._group_change_may_help
+        )
 
     def _completes_gang(self, pod: Pod, _old: Any, new: Pod) -> bool:
         """Returns whether the pod ``new`` belongs to the same gang as the waiting ``pod``, and the gang now

@@ -15,7 +15,7 @@ from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.derived import Floats
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
@@ -30,10 +30,10 @@ _STATUS_BY_FILTER_CODE: Final = (
 _AFFINITY_MISMATCH, _ANTI_AFFINITY_MISMATCH, _EXISTING_ANTI_AFFINITY = 1, 2, 3
 
 _ASSIGNED_POD_EVENT: Final = ClusterEvent(
-    Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
+    EventResource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
-_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL)
-_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
 
 
 class InterPodAffinityArgs(Struct, frozen=True):

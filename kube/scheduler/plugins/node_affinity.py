@@ -11,11 +11,11 @@ from kube.scheduler.cache.columns import AnyArray, Bools, Ints, RowView
 from kube.scheduler.cache.node_selectors import match_node_selector_term, match_nodes_to_selector
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 
-_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
 _ADDED_AFFINITY_MISMATCH_CODE: Final = 2
 """The rejection code for a node that the profile's ``addedAffinity`` excludes."""
 _ADDED_AFFINITY_MISMATCH_STATUS: Final = unresolvable("node(s) didn't match scheduler-enforced node affinity")

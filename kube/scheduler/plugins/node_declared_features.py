@@ -12,14 +12,14 @@ from kube.api.helpers.restarts import has_restart_all_containers_rule
 from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import unresolvable
 
 _RESTART_ALL_CONTAINERS_FEATURE: Final = "RestartAllContainersOnContainerExits"
 _NODE_CHANGE_EVENT: Final = ClusterEvent(
-    Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_DECLARED_FEATURE
+    EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_DECLARED_FEATURE
 )
 
 

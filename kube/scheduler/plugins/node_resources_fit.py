@@ -18,7 +18,7 @@ from kube.scheduler.cache.columns import FLOAT_EXACT_AMOUNT_LIMIT, AnyArray, Boo
 from kube.scheduler.cache.derived import FloatResourceColumns
 from kube.scheduler.cache.pod_facts import PodInfo, PodSchedulingProperties, to_scheduler_units
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, Code, Status
 from kube.scheduler.plugins.resource_allocation import (
@@ -41,14 +41,20 @@ _MAX_RESOURCES_IN_INT64_MASK: Final = 61
 this, the masks don't fit in an int64, and Python integers are used instead.
 """
 _STANDARD_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
-_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
-_POD_DELETE_OR_SCALE_DOWN_EVENT: Final = ClusterEvent(
-    Resource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN
+_NODE_CHANGE_EVENT: Final = ClusterEvent(
+    EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE
 )
-_DEVICE_CLASS_EVENT: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
+_POD_DELETE_OR_SCALE_DOWN_EVENT: Final = ClusterEvent(
+    EventResource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN
+)
+_DEVICE_CLASS_EVENT: Final = ClusterEvent(
+    EventResource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER
+)
 _REQUESTS_STATE_KEY: Final = "NodeResourcesFit requests"
 """The CycleState key that caches the pod's resource requests and the nodes' amounts of the requested resources."""
-_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(
+    EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN
+)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
 

@@ -15,7 +15,7 @@ from kube.api.types.core_v1 import Node, Pod, Taint
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
@@ -38,13 +38,13 @@ _IGNORED_NODE_SCORE: Final = -1
 """The raw score for a node that lacks a topology key."""
 
 _ASSIGNED_POD_EVENT: Final = ClusterEvent(
-    Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
+    EventResource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
 _PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(
-    Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL | ActionType.UPDATE_POD_TOLERATIONS
+    EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL | ActionType.UPDATE_POD_TOLERATIONS
 )
 _NODE_CHANGE_EVENT: Final = ClusterEvent(
-    Resource.NODE,
+    EventResource.NODE,
     ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_NODE_LABEL | ActionType.UPDATE_NODE_TAINT,
 )
 

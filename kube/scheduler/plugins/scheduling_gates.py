@@ -3,10 +3,10 @@
 from typing import Final
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
-_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
 
 
 class SchedulingGates:

@@ -15,13 +15,15 @@ from kube.api.types.core_v1 import Node, Pod, Taint, Toleration
 from kube.scheduler.cache.columns import Bools, Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import unresolvable
 
 _HARD_TAINT_EFFECTS: Final = (NO_SCHEDULE, NO_EXECUTE)
-_NODE_CHANGE_EVENT: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
-_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS)
+_NODE_CHANGE_EVENT: Final = ClusterEvent(EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_TAINT)
+_PENDING_POD_UPDATE_EVENT: Final = ClusterEvent(
+    EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_TOLERATIONS
+)
 
 
 class TaintToleration(VectorPlugin):

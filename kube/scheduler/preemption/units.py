@@ -12,7 +12,7 @@ from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.framework.status import Status
 from kube.scheduler.preemption.candidates import (
     NO_VICTIMS,
@@ -43,7 +43,7 @@ class VictimGroupFinder:
     """
 
     def __init__(
-        self, groups: Lister[PodGroup], members: Mapping[str, Mapping[str, Pod]], cache: Cache
+        self, groups: Lister[PodGroup], members: Mapping[str, Mapping[str, Pod]], cache: SchedulerCache
     ) -> None:
         self._groups = groups
         self._members = members

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.framework.events import ClusterEvent, Resource
+from kube.scheduler.framework.events import ClusterEvent, EventResource
 from kube.scheduler.queue.hints import QueueingHints
 from kube.scheduler.queue.queued_pod import QueuedPod, SubQueueName
 
-_CLAIM_KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
+_CLAIM_KINDS: Final = (EventResource.PERSISTENT_VOLUME_CLAIM, EventResource.RESOURCE_CLAIM)
 _Claim = tuple[str, str, str]
 """The (kind, namespace, name) of a PVC or ResourceClaim."""
 _Group = tuple[str, str, frozenset[str]]
@@ -122,11 +122,11 @@ class PodsByClaim:
 def _claims_used_by(pod: Pod) -> Iterator[_Claim]:
     namespace = pod.metadata.namespace
     for name, _ in iter_pod_pvcs(pod):
-        yield Resource.PERSISTENT_VOLUME_CLAIM, namespace, name
+        yield EventResource.PERSISTENT_VOLUME_CLAIM, namespace, name
     names = (
         *(each.resource_claim_name for each in pod.spec.resource_claims),
         *(each.resource_claim_name for each in pod.status.resource_claim_statuses),
     )
     for made in names:
         if made:
-            yield Resource.RESOURCE_CLAIM, namespace, made
+            yield EventResource.RESOURCE_CLAIM, namespace, made

@@ -12,7 +12,7 @@ from msgspec import NODEFAULT, inspect
 from kube.api.json_schema.builder import Schema, required_field_names
 from kube.api.json_schema.facts import ATOMIC
 from kube.api.patch_schema import go_package_and_type_name
-from kube.api.schema import Field, fields_of
+from kube.api.schema import SchemaField, fields_of
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import Condition
 from kube.apimachinery.quantity import Quantity
@@ -271,7 +271,7 @@ def _build_builtin_record(info: Any, path: str, parents: tuple[type, ...]) -> Sc
     return schema
 
 
-def _add_list_type(schema: Schema, fact: Field) -> None:
+def _add_list_type(schema: Schema, fact: SchemaField) -> None:
     _annotate(schema, {_LIST_TYPE: fact.list_type} | ({_LIST_KEYS: fact.list_keys} if fact.list_keys else {}))
     # The server demands that each key is required or has a default.
     for key in fields_of(fact.type.package, fact.type.name):

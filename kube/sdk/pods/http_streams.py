@@ -17,7 +17,7 @@ from kube.base.unpatched import asyncio
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.codec import HTTPRequest
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 
 if TYPE_CHECKING:
     from aiohttp import ClientWebSocketResponse
@@ -41,12 +41,12 @@ class HTTPPodStreams:
     def __init__(self, transport: HTTPTransport) -> None:
         self._transport = transport
 
-    def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
+    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
         return self._transport.stream(_encode_stream_request(request), request)
 
     @asynccontextmanager
     async def _connect(
-        self, request: Request, protocols: tuple[str, ...]
+        self, request: ApiRequest, protocols: tuple[str, ...]
     ) -> "AsyncGenerator[ClientWebSocketResponse]":
         outgoing = _encode_stream_request(request)
         async with (
@@ -55,7 +55,7 @@ class HTTPPodStreams:
         ):
             yield socket
 
-    async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
+    async def exec(self, request: ApiRequest, stdin: bytes) -> tuple[int, bytes, bytes]:
         received = {channel: bytearray() for channel in (_STDOUT, _STDERR, _STATUS)}
         async with (
             self._connect(request, (_V5,) if stdin else (_V5, _V4)) as socket,
@@ -69,7 +69,7 @@ class HTTPPodStreams:
         return _parse_exit_code(bytes(received[_STATUS])), bytes(received[_STDOUT]), bytes(received[_STDERR])
 
     async def forward_port(
-        self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, request: ApiRequest, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         skipped = {_DATA: 2, _ERROR: 2}  # each channel starts with the two-byte port number
         refusal, count = b"", 0
@@ -106,7 +106,7 @@ class HTTPPodStreams:
             raise errors.service_unavailable(refusal.decode(errors="replace"))
 
 
-def _encode_stream_request(request: Request) -> HTTPRequest:
+def _encode_stream_request(request: ApiRequest) -> HTTPRequest:
     path = request.resource.path(request.namespace, request.name, request.subresource)
     return HTTPRequest("GET", path, tuple(_encode_query(request.body)), b"", "")
 

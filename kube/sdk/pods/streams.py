@@ -17,7 +17,7 @@ from kube.base.concurrency.tasks import TaskOwner, finish_despite_cancellation
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.resumable import PendingCalls, ResumableCall
 
 _CANCELLED_READS: Final[WeakKeyDictionary[asyncio.Task[Any], ref[asyncio.CancelledError]]] = (
@@ -30,20 +30,20 @@ class PodStreams(Protocol):
     methods raise ApiError.
     """
 
-    def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
+    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
         """Yields the log in chunks."""
 
-    async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
+    async def exec(self, request: ApiRequest, stdin: bytes) -> tuple[int, bytes, bytes]:
         """Runs a command, and returns its exit code, stdout and stderr."""
 
     async def forward_port(
-        self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, request: ApiRequest, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         """Forwards one connection to a pod's port until it closes. May also raise OSError."""
 
 
 async def run_command(
-    streams: PodStreams, request: Request, stdin: str | bytes, *, check: bool
+    streams: PodStreams, request: ApiRequest, stdin: str | bytes, *, check: bool
 ) -> CompletedProcess[str]:
     """Runs a command in a pod. See ``Client.exec``."""
     code, *output = await streams.exec(request, stdin.encode() if isinstance(stdin, str) else stdin)
@@ -132,7 +132,7 @@ async def _split_lines(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[li
 
 
 @asynccontextmanager
-async def forward_local_port(streams: PodStreams, request: Request, port: int) -> AsyncIterator[int]:
+async def forward_local_port(streams: PodStreams, request: ApiRequest, port: int) -> AsyncIterator[int]:
     """Forwards connections from a loopback port to the pod. Yields the local port number.
 
     If forwarding fails, the local connection is closed. The error is logged, and added as a note to any

@@ -14,13 +14,13 @@ from kube.api.types.core_v1 import Pod, PodPortForwardOptions, Service
 from kube.apimachinery import labels
 from kube.apimachinery.errors import NOT_FOUND, ApiError, bad_request
 from kube.apimachinery.meta.accessor import find_condition
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 
 _DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 
 
-async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> Request:
+async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> ApiRequest:
     """Builds the request for a pod subresource. ``wish`` is the subresource's options object, or the port in
     the case of ``portforward``. Raises ApiError.
     """
@@ -31,7 +31,7 @@ async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wis
         options = PodPortForwardOptions(ports=(_resolve_port(obj, pod, wish),))
     else:
         raise bad_request(f"pod {pod.metadata.name} is {pod.status.phase}: wait until it is running")
-    return Request(
+    return ApiRequest(
         verb="get" if subresource == "log" else "create",
         resource=client.resource(Pod),
         namespace=pod.metadata.namespace,

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from kube.apimachinery import serializer
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.interface import ObjectList, Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, Transport, WatchHandle, WatchSink
 from kube.sdk.status.changes import Part, Tree, find_changed_parts, split_into_parts
 
 _MAX_ENTRIES: Final = 1024
@@ -17,7 +17,7 @@ _MAX_ENTRIES: Final = 1024
 
 
 class Write(NamedTuple):
-    request: Request
+    request: ApiRequest
     result: Any
 
 
@@ -39,7 +39,7 @@ class CallHistory:
         other._inner = transport  # noqa: SLF001  # another instance of this class
         return other
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         result = await self._inner.call(request)
         if request.options.dry_run:
             return result
@@ -55,7 +55,7 @@ class CallHistory:
                     self.creations.append(Write(request, obj))
         return result
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
@@ -98,7 +98,7 @@ class CallHistory:
         return removed | {part: value for part, value in after.items() if part[0] in keys}
 
 
-def _describe_status_request(request: Request) -> tuple[str, list[str]]:
+def _describe_status_request(request: ApiRequest) -> tuple[str, list[str]]:
     """Returns the resourceVersion that a request requires, if any, and the status fields that it names."""
     try:
         body = parse_json(request.body.data if request.verb == "patch" else serializer.encode(request.body))

@@ -13,13 +13,13 @@ CONFIGURATION_KINDS: Final = {
 }
 
 
-class Route(NamedTuple):
+class WebhookRoute(NamedTuple):
     kind: Kind[Any]
     gvr: tuple[str, str, str]
     hook: Admission | Conversion
 
 
-class Address(NamedTuple):
+class WebhookAddress(NamedTuple):
     """Where the API server finds the webhooks: at a URL, or else behind a Service."""
 
     url: str = ""
@@ -35,9 +35,9 @@ class Address(NamedTuple):
         return {"service": {"namespace": namespace, "name": name, "path": path}, **config}
 
 
-def assign_paths(routes: Iterable[Route]) -> dict[str, Route]:
+def assign_paths(routes: Iterable[WebhookRoute]) -> dict[str, WebhookRoute]:
     """Returns the routes by their URL path. Raises TypeError if a kind has two conversions."""
-    paths: dict[str, Route] = {}
+    paths: dict[str, WebhookRoute] = {}
     for route in routes:
         group, version, plural = route.gvr
         if isinstance(route.hook, Conversion):
@@ -53,7 +53,7 @@ def assign_paths(routes: Iterable[Route]) -> dict[str, Route]:
     return paths
 
 
-def list_versions(route: Route, routes: Mapping[str, Route]) -> list[str]:
+def list_versions(route: WebhookRoute, routes: Mapping[str, WebhookRoute]) -> list[str]:
     """Returns the route's version, and those that the operator can convert to it."""
     for _, _, hook in routes.values():
         if isinstance(hook, Conversion) and get_user_class(route.kind) in hook.classes:
@@ -62,7 +62,7 @@ def list_versions(route: Route, routes: Mapping[str, Route]) -> list[str]:
 
 
 def build_admission_configurations(
-    name: str, routes: Mapping[str, Route], address: Address
+    name: str, routes: Mapping[str, WebhookRoute], address: WebhookAddress
 ) -> list[dict[str, Any]]:
     webhooks: dict[str, list[dict[str, Any]]] = {}
     for path, route in routes.items():
@@ -85,7 +85,9 @@ def build_admission_configurations(
     ]
 
 
-def build_conversions(routes: Mapping[str, Route], address: Address) -> dict[str, dict[str, Any]]:
+def build_conversions(
+    routes: Mapping[str, WebhookRoute], address: WebhookAddress
+) -> dict[str, dict[str, Any]]:
     """Returns ``spec.conversion`` for each CRD, by its name."""
     return {
         f"{plural}.{group}": {

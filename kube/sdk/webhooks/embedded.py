@@ -17,7 +17,7 @@ from kube.client.errors import ClientClosedError
 from kube.client.typed import TypedClient
 from kube.sdk.client import Client
 from kube.sdk.webhooks import configuration
-from kube.sdk.webhooks.configuration import Address, Route
+from kube.sdk.webhooks.configuration import WebhookAddress, WebhookRoute
 from kube.sdk.webhooks.replicas import add_replica, has_other_replica, remove_replicas
 from kube.sdk.webhooks.reviews import Reviewer
 from kube.sdk.webhooks.webhook import Admission
@@ -27,7 +27,7 @@ _KINDS: Final[tuple[type[Any], ...]] = (MutatingWebhookConfiguration, Validating
 
 @asynccontextmanager
 async def serve_in_process(
-    name: str, routes: Mapping[str, Route], client: Client, cluster: InProcessWebhooks
+    name: str, routes: Mapping[str, WebhookRoute], client: Client, cluster: InProcessWebhooks
 ) -> AsyncIterator[None]:
     """The admission configurations exist while any replica runs. In a store that outlives the cluster they stay, or
     the next start would let writes bypass them. A CRD always keeps its conversion, because without one the server would
@@ -53,7 +53,7 @@ async def serve_in_process(
             await reviewer.aclose()
 
 
-def _identify(routes: Mapping[str, Route]) -> dict[str, object]:
+def _identify(routes: Mapping[str, WebhookRoute]) -> dict[str, object]:
     """Returns a value that is equal for the replicas of one operator."""
     functions = {
         path: each.hook.function for path, each in routes.items() if isinstance(each.hook, Admission)
@@ -63,8 +63,8 @@ def _identify(routes: Mapping[str, Route]) -> dict[str, object]:
     }
 
 
-async def _install(name: str, routes: Mapping[str, Route], client: Client, identity: str) -> None:
-    address = Address(url=f"https://{name}{DOMAIN}")
+async def _install(name: str, routes: Mapping[str, WebhookRoute], client: Client, identity: str) -> None:
+    address = WebhookAddress(url=f"https://{name}{DOMAIN}")
     for crd, conversion in configuration.build_conversions(routes, address).items():
         patch = [{"op": "add", "path": "/spec/conversion", "value": conversion}]
         await client.patch(CustomResourceDefinition, crd, patch)

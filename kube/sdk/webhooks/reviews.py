@@ -24,7 +24,7 @@ from kube.health.evidence import LastCall, unregister_part
 from kube.health.locations import describe_error, describe_wait
 from kube.sdk.client import Client
 from kube.sdk.convert import to_dict
-from kube.sdk.webhooks.configuration import Route, list_versions
+from kube.sdk.webhooks.configuration import WebhookRoute, list_versions
 from kube.sdk.webhooks.conversion import Tree, call_function, convert
 from kube.sdk.webhooks.webhook import Admission, Conversion
 
@@ -35,7 +35,7 @@ _CONVERSION_TIMEOUT_SECONDS: Final = 30
 class Reviewer:
     """Serves the routes of one operator. Each review has a task, so that its function can be stopped."""
 
-    def __init__(self, routes: Mapping[str, Route], client: Client) -> None:
+    def __init__(self, routes: Mapping[str, WebhookRoute], client: Client) -> None:
         self.routes = routes
         self._client = client
         self._conversions = {
@@ -54,7 +54,7 @@ class Reviewer:
             kind = "webhook" if isinstance(route.hook, Admission) else "conversion"
             self._last_calls[id(route)] = LastCall(f"{kind} {path[1:]}", getattr(client, "clock", None))
 
-    def _list_paths_of_other_versions(self) -> dict[str, Route]:
+    def _list_paths_of_other_versions(self) -> dict[str, WebhookRoute]:
         """During an upgrade, the configuration of another release may name another version of a kind."""
         paths = {}
         for path, route in self.routes.items():
@@ -98,7 +98,7 @@ class Reviewer:
             unregister_part(each)
         await self._tasks.aclose()
 
-    async def _answer(self, path: str, route: Route, request: Tree) -> Tree:
+    async def _answer(self, path: str, route: WebhookRoute, request: Tree) -> Tree:
         IS_IN_WEBHOOK.set(True)
         hook = route.hook
         last_call = self._last_calls[id(route)]
@@ -119,7 +119,9 @@ class Reviewer:
             response = {"allowed": False, "status": status}
         return {**response, "warnings": list(map(str, warnings))}
 
-    async def _admit(self, route: Route, hook: Admission, request: Tree, warnings: list[object]) -> Tree:
+    async def _admit(
+        self, route: WebhookRoute, hook: Admission, request: Tree, warnings: list[object]
+    ) -> Tree:
         cls = get_user_class(route.kind)
         sent = request.get("object") or request["oldObject"]
         stored = await self._convert(cls, sent)
@@ -160,12 +162,12 @@ class Reviewer:
         wanted = api_version or get_api_version_and_kind(cls)[0]
         return tree if tree["apiVersion"] == wanted else await convert(self._conversions[cls], tree, wanted)
 
-    def _decode(self, route: Route, tree: Tree) -> Any:
+    def _decode(self, route: WebhookRoute, tree: Tree) -> Any:
         if cls := get_user_class(route.kind):
             return codec.decode_tree(cls, tree)
         return self._client.resource(route.gvr).objects.decode(serializer.encode(tree))
 
-    def _decode_old(self, route: Route, tree: Tree | None) -> Any:
+    def _decode_old(self, route: WebhookRoute, tree: Tree | None) -> Any:
         if tree is None:
             return None
         try:

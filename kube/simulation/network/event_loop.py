@@ -18,7 +18,7 @@ from kube.simulation.network.options import read_options
 
 if TYPE_CHECKING:
     from kube.simulation.network import pods, stack
-    from kube.simulation.network.hosts import Process
+    from kube.simulation.network.hosts import SimulatedProcess
     from kube.simulation.network.tcp import ConnectedSocket
 
     _SocketTransport = Any
@@ -92,7 +92,7 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         asyncio.BaseEventLoop.__init__(self)  # the direct base class would open a selector and a socket pair
         self.future_numbers = itertools.count(1)
         self._has_network = False
-        self._ended_processes: list[Process] = []
+        self._ended_processes: list[SimulatedProcess] = []
         self._transports: weakref.WeakValueDictionary[int, _Transport] = weakref.WeakValueDictionary()
         self.findings = Findings()
         self.stand_ins: weakref.WeakKeyDictionary[socket.socket, Any] = weakref.WeakKeyDictionary()

@@ -15,7 +15,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
 from kube.base.running_test import report_error
-from kube.simulation.network.timeline import Timeline
+from kube.simulation.network.timeline import DeliveryTimeline
 
 if TYPE_CHECKING:
     from kube.cri.streaming import ContainerLog
@@ -29,7 +29,7 @@ _EXCEPTION_GROUP_MARGIN: Final = re.compile(r"^ +(?:\| |\+-.*)", re.MULTILINE)
 _TRACEBACK_FRAMES: Final = re.compile(r'^  File ".*\n(?: .*\n)*', re.MULTILINE)
 
 
-class Host:
+class SimulatedHost:
     """A pod, or the machine on which the test itself runs."""
 
     def __init__(
@@ -59,7 +59,7 @@ class OwnedSocket(Protocol):
     def close_with_process(self, *, is_killed: bool) -> None: ...
 
 
-class Process:
+class SimulatedProcess:
     """The tasks, callbacks and sockets of one container. They belong to it through their context.
 
     Once it has ended, the loop holds its callbacks back. Cancelling its tasks would not be enough, because their
@@ -69,10 +69,10 @@ class Process:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        host: Host,
+        host: SimulatedHost,
         name: str,
-        timeline: Timeline,
-        ended: list["Process"],
+        timeline: DeliveryTimeline,
+        ended: list["SimulatedProcess"],
         *,
         number: int,
         start_delay: float,
@@ -195,10 +195,10 @@ def _find_cause(log: "ContainerLog") -> str:
     return " ".join(cause.split())[:_MAX_CAUSE_CHARACTERS]
 
 
-def find_process(task: asyncio.Task[Any]) -> Process | None:
+def find_process(task: asyncio.Task[Any]) -> SimulatedProcess | None:
     if sys.version_info >= (3, 12):
         context = task.get_context()
     else:
         context = next(filter(Context.__instancecheck__, gc.get_referents(task)))
-    process: Process | None = context.get(CURRENT_PROCESS)
+    process: SimulatedProcess | None = context.get(CURRENT_PROCESS)
     return process

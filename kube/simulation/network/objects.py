@@ -11,13 +11,13 @@ from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.cri.network.policy_evaluator import PolicyEvaluator
-from kube.cri.network.policy_rules import Peer
-from kube.simulation.network.hosts import Host
-from kube.simulation.network.timeline import Timeline
+from kube.cri.network.policy_rules import PolicyPeer
+from kube.simulation.network.hosts import SimulatedHost
+from kube.simulation.network.timeline import DeliveryTimeline
 
 
 class ClusterObjects:
-    def __init__(self, timeline: Timeline, images: set[str]) -> None:
+    def __init__(self, timeline: DeliveryTimeline, images: set[str]) -> None:
         """The images of all pods are added to ``images``."""
         self.names = ServiceRoutes()
         self.pods: dict[str, Pod] = {}
@@ -50,17 +50,17 @@ class ClusterObjects:
             return [], name
         return self.names.resolve(qualified), self.names.find_external_name(qualified)
 
-    def explain_denial(self, source: Host, target: Host, port: int) -> str:
+    def explain_denial(self, source: SimulatedHost, target: SimulatedHost, port: int) -> str:
         """Returns why NetworkPolicies deny a TCP connection, or "" if they allow it."""
         if source is target:
             return ""
         client, server = self._to_peer(source), self._to_peer(target)
         return self._policies.explain_denial(client, server, port, source=str(source), target=str(target))
 
-    def explain_dns_denial(self, source: Host) -> str:
+    def explain_dns_denial(self, source: SimulatedHost) -> str:
         return self._policies.explain_dns_denial(self._to_peer(source))
 
-    def _to_peer(self, host: Host) -> Peer:
+    def _to_peer(self, host: SimulatedHost) -> PolicyPeer:
         return self._policies.build_peer(host.ip, self.pods.get(host.uid))
 
     # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.

@@ -16,14 +16,14 @@ from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams
 from kube.cri.programs.context import ContainerContext
 from kube.cri.programs.coroutines import PodFunction
-from kube.cri.programs.network import Backend, PodNetwork
+from kube.cri.programs.network import LoopbackNetwork, PortBackend
 from kube.cri.programs.rules import ImageRule, split_app
 from kube.cri.programs.running import ContainerProcessOrTask, ProgramPod
 from kube.kubelet.containers.network import kernel_hostname
 from kube.sdk.programs.entry_point import load_entry_point
 from kube.sdk.programs.program import PodProgram
 from kube.simulation.network.findings import REAL_TIME_ADVICE
-from kube.simulation.network.hosts import Address, Host, Process
+from kube.simulation.network.hosts import Address, SimulatedHost, SimulatedProcess
 from kube.simulation.network.router import ClusterRouter
 from kube.simulation.network.rule_usage import ImportAttempt
 from kube.simulation.network.stack import ANY_ADDRESS, NetworkStack
@@ -61,7 +61,7 @@ def _build_rule_error(rule: ImageRule, problem: str) -> SourceError:
     return SourceError(f"the rule for {rule.image} can't run: {problem}")
 
 
-class VirtualPodNetwork(PodNetwork):
+class VirtualPodNetwork(LoopbackNetwork):
     host = ANY_ADDRESS
     is_virtual = True
 
@@ -77,7 +77,7 @@ class VirtualPodNetwork(PodNetwork):
         stack.rule_usage.rules += rules
         self._stack = stack
         self._rng = system.rng.fork("network")
-        self._hosts: dict[str, Host] = {}
+        self._hosts: dict[str, SimulatedHost] = {}
         """The host of each pod, by UID."""
         self._router = ClusterRouter(stack, client, nodes, system.clock, self._rng)
         self._router.start()
@@ -86,7 +86,7 @@ class VirtualPodNetwork(PodNetwork):
     def add_pod(self, pod: ProgramPod) -> None:
         assert pod.spec is not None  # virtual time has only simulated nodes
         ip = min(pod.ips, key=lambda each: ":" in each, default="")
-        host = Host(
+        host = SimulatedHost(
             pod.spec.metadata.name, ip, namespace=pod.namespace, node=pod.spec.spec.node_name, uid=pod.uid
         )
         host.hostname = kernel_hostname(pod.spec, DOMAIN)
@@ -127,7 +127,7 @@ class VirtualPodNetwork(PodNetwork):
             self._stack.rule_usage.functions.append(rule.run)
         return rule.run or partial(_run_application, rule)
 
-    def create_process(self, pod: ProgramPod, context: ContainerContext) -> Process:
+    def create_process(self, pod: ProgramPod, context: ContainerContext) -> SimulatedProcess:
         host = self._hosts[pod.uid]
         delay = self._rng.uniform(0, self._stack.max_start_delay)
         process = self._stack.create_process(host, f"container {context.container} of {host}", delay)
@@ -149,8 +149,8 @@ class VirtualPodNetwork(PodNetwork):
     def allocate_port(self, pod: ProgramPod, program: ContainerProcessOrTask, port: int) -> int:  # noqa: ARG002  # required by the interface
         return port
 
-    async def find_backend(self, pod: ProgramPod, port: int) -> Backend:
-        return Backend((self._hosts[pod.uid].ip, port), None)
+    async def find_backend(self, pod: ProgramPod, port: int) -> PortBackend:
+        return PortBackend((self._hosts[pod.uid].ip, port), None)
 
     async def dial_from_node(self, pod_uid: str, address: Address) -> Streams:
         return await asyncio.open_connection(

@@ -21,7 +21,7 @@ from kube.client.cache.shared_informer import SharedInformer
 from kube.client.typed import TypedClient
 from kube.kubelet.simulated.unreachable import UnreachableKubelet
 from kube.simulation.network.faults import TrafficFaults
-from kube.simulation.network.hosts import Address, Host
+from kube.simulation.network.hosts import Address, SimulatedHost
 from kube.simulation.network.objects import ClusterObjects
 from kube.simulation.network.routes import NodeRoutes
 from kube.simulation.network.stack import OUTSIDE_ADVICE, TEST_HOST_NAME, HostGoneError, NetworkStack, Router
@@ -80,7 +80,7 @@ class ClusterRouter(Router):
         self._stack.clusters.remove(self)
         await self._tasks.aclose()
 
-    def add_host(self, host: Host) -> None:
+    def add_host(self, host: SimulatedHost) -> None:
         hosts = self._hosts_by_ip.setdefault(host.ip, [])
         if hosts:
             host.listeners = hosts[0].listeners
@@ -88,7 +88,7 @@ class ClusterRouter(Router):
         self._stack.routers[host] = self
         self._ensure_routes(host.node)
 
-    def remove_host(self, host: Host) -> None:
+    def remove_host(self, host: SimulatedHost) -> None:
         del self._stack.routers[host]
         self._hosts_by_ip[host.ip].remove(host)
         if not self._hosts_by_ip[host.ip]:
@@ -162,7 +162,7 @@ class ClusterRouter(Router):
 
     # Router
 
-    async def resolve(self, source: Host, name: str) -> list[str]:
+    async def resolve(self, source: SimulatedHost, name: str) -> list[str]:
         """A successful lookup takes no time. Otherwise, a run would depend on caches that expire on real time."""
         if denial := self._objects.explain_dns_denial(source):
             self._stack.timeline.record_failure(f"{source} -> {name}: the lookup hangs, because {denial}")
@@ -188,7 +188,7 @@ class ClusterRouter(Router):
         names = self._objects.names.index.reverse_lookup(ip)
         return f"{names[0]}.svc.{DOMAIN}" if names else ip
 
-    def translate(self, source: Host, address: Address) -> Address:
+    def translate(self, source: SimulatedHost, address: Address) -> Address:
         ip, port = address
         service = self._objects.service_ips.get(ip)
         if service == "kubernetes":
@@ -211,12 +211,12 @@ class ClusterRouter(Router):
             )
         return endpoint or address
 
-    def find_host(self, source: Host, address: Address) -> Host:
+    def find_host(self, source: SimulatedHost, address: Address) -> SimulatedHost:
         ip, port = address
         objects = self._objects
         if hosts := self._hosts_by_ip.get(ip):
             listening = [each.process.host for each in hosts[0].listeners.get(port, {}).values()]
-            target: Host = (listening or hosts)[-1]
+            target: SimulatedHost = (listening or hosts)[-1]
             if denial := objects.explain_denial(source, target, port):
                 raise PacketLostError(denial)
             return target
@@ -236,7 +236,7 @@ class ClusterRouter(Router):
     def draw_latency(self) -> float:
         return self._rng.uniform(*LATENCY_SECONDS)
 
-    def get_delay(self, source: Host, target: Host) -> float:
+    def get_delay(self, source: SimulatedHost, target: SimulatedHost) -> float:
         if not target.has_power:
             self._require_power(target.node)
         return self.faults.get_delay(source, target) if self.faults.active and source is not target else 0.0

@@ -14,7 +14,7 @@ from typing import Final
 from kube.base.cache import memoize
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network.findings import Findings
-from kube.simulation.network.hosts import Address, Host, Process
+from kube.simulation.network.hosts import Address, SimulatedHost, SimulatedProcess
 from kube.simulation.network.real_servers import RealServers
 from kube.simulation.network.rule_usage import RuleUsage
 from kube.simulation.network.tcp import (
@@ -22,10 +22,10 @@ from kube.simulation.network.tcp import (
     ListeningSocket,
     MemorySocket,
     PacketLostError,
-    Path,
+    TcpPath,
     build_os_error,
 )
-from kube.simulation.network.timeline import Timeline
+from kube.simulation.network.timeline import DeliveryTimeline
 
 LOOPBACK: Final = "127.0.0.1"
 ANY_ADDRESS: Final = "0.0.0.0"
@@ -54,7 +54,7 @@ class Router:
     def __init__(self, problem: str = "") -> None:
         self._problem = problem
 
-    async def resolve(self, source: Host, name: str) -> list[str]:  # noqa: ARG002  # for subclasses
+    async def resolve(self, source: SimulatedHost, name: str) -> list[str]:  # noqa: ARG002  # for subclasses
         """Returns a name's addresses. Raises socket.gaierror."""
         raise socket.gaierror(socket.EAI_NONAME, f"{name} is not known, because {self._problem}")
 
@@ -62,18 +62,18 @@ class Router:
         """Returns the DNS name of an address, or the address if it has none."""
         return ip
 
-    def translate(self, source: Host, address: Address) -> Address:  # noqa: ARG002  # for subclasses
+    def translate(self, source: SimulatedHost, address: Address) -> Address:  # noqa: ARG002  # for subclasses
         """Replaces a Service's address by that of an endpoint. Raises OSError or PacketLostError."""
         return address
 
-    def find_host(self, source: Host, address: Address) -> Host:  # noqa: ARG002  # for subclasses
+    def find_host(self, source: SimulatedHost, address: Address) -> SimulatedHost:  # noqa: ARG002  # for subclasses
         """Returns the host that a new connection reaches. Raises OSError or PacketLostError."""
         raise build_os_error(errno.ENETUNREACH, self._problem)
 
     def draw_latency(self) -> float:
         return _LOOPBACK_LATENCY
 
-    def get_delay(self, source: Host, target: Host) -> float:  # noqa: ARG002  # for subclasses
+    def get_delay(self, source: SimulatedHost, target: SimulatedHost) -> float:  # noqa: ARG002  # for subclasses
         """Returns the seconds that faults add to the latency. Raises PacketLostError."""
         return 0.0
 
@@ -88,36 +88,36 @@ class NetworkStack:
     """The sockets of all hosts on one event loop. Implements ``tcp.Kernel``."""
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, ended_processes: list[Process], findings: Findings
+        self, loop: asyncio.AbstractEventLoop, ended_processes: list[SimulatedProcess], findings: Findings
     ) -> None:
         self.findings = findings
         self.loop = loop
         self.context = Context()
         self.sockets: dict[int, MemorySocket] = {}
-        self.timeline = Timeline(loop.time)
+        self.timeline = DeliveryTimeline(loop.time)
         self.rule_usage = RuleUsage()
-        self.test_host = Host("the test", _TEST_HOST_IP)
+        self.test_host = SimulatedHost("the test", _TEST_HOST_IP)
         self.max_start_delay = 0.0
         """The most seconds from the start of a container until its code runs, as an interpreter needs to load it."""
         self.clusters: list[Router] = []
         """The routers of the running clusters."""
-        self.routers: dict[Host, Router] = {}
+        self.routers: dict[SimulatedHost, Router] = {}
         """The router of each pod."""
         self._ended_processes = ended_processes
         self.has_had_containers = False
         self._process_numbers = itertools.count()
         self._test_process = self.create_process(self.test_host, "the test")
         self.real_servers = RealServers(self)
-        self._relay_processes: dict[Host, Process] = {}
+        self._relay_processes: dict[SimulatedHost, SimulatedProcess] = {}
         self._descriptors = itertools.count(_FIRST_DESCRIPTOR)
 
     def allocate_descriptor(self) -> int:
         return next(self._descriptors)
 
-    def create_process(self, host: Host, name: str, start_delay: float = 0.0) -> Process:
+    def create_process(self, host: SimulatedHost, name: str, start_delay: float = 0.0) -> SimulatedProcess:
         number = next(self._process_numbers)
         self.has_had_containers |= host is not self.test_host
-        return Process(
+        return SimulatedProcess(
             self.loop,
             host,
             name,
@@ -127,18 +127,18 @@ class NetworkStack:
             start_delay=start_delay,
         )
 
-    def disconnect_real_server(self, host: Host) -> None:
+    def disconnect_real_server(self, host: SimulatedHost) -> None:
         """Ends the connections that reach a real server through a pod."""
         if process := self._relay_processes.pop(host, None):
             process.kill()
 
-    def get_caller(self) -> Process:
-        process: Process = CURRENT_PROCESS.get() or self._test_process
+    def get_caller(self) -> SimulatedProcess:
+        process: SimulatedProcess = CURRENT_PROCESS.get() or self._test_process
         if process.has_ended:
             raise build_os_error(errno.ENETDOWN, f"{process.name} has ended")
         return process
 
-    def _get_router(self, host: Host) -> Router:
+    def _get_router(self, host: SimulatedHost) -> Router:
         if host is not self.test_host or not self.clusters:
             return self.routers.get(host, _NO_CLUSTER)
         return self.clusters[0] if len(self.clusters) == 1 else _SEVERAL_CLUSTERS
@@ -189,7 +189,7 @@ class NetworkStack:
         source = process.host
         router = self._get_router(source)
         name = router.find_name(address[0]).removesuffix(".svc.cluster.local").removesuffix(".default")
-        path = Path(
+        path = TcpPath(
             f"{source} -> {name}:{address[1]}", router.draw_latency(), router.get_delay, self.timeline
         )
         try:
@@ -202,14 +202,14 @@ class NetworkStack:
             path.report(str(error.strerror))
             raise
 
-    def connect_from_node(self, target: Host, address: Address) -> ConnectedSocket:
+    def connect_from_node(self, target: SimulatedHost, address: Address) -> ConnectedSocket:
         """Connects a kubelet to one of its pods, which no policy or fault prevents. Raises OSError."""
-        path = Path("", _LOOPBACK_LATENCY, _NO_CLUSTER.get_delay, None)
+        path = TcpPath("", _LOOPBACK_LATENCY, _NO_CLUSTER.get_delay, None)
         return self._establish(self._test_process, address, target, address, path)
 
     async def _send_syn(
-        self, source: Host, address: Address, router: Router, path: Path
-    ) -> tuple[Host, Address]:
+        self, source: SimulatedHost, address: Address, router: Router, path: TcpPath
+    ) -> tuple[SimulatedHost, Address]:
         """Retries until a host gets the request. Returns that host, and the address there."""
         if _is_local(source, address[0]):
             return source, (LOOPBACK, address[1]) if address[0] == ANY_ADDRESS else address
@@ -235,7 +235,12 @@ class NetworkStack:
         raise build_os_error(errno.ETIMEDOUT, reason)
 
     def _establish(
-        self, process: Process, dialed: Address, target: Host, endpoint: Address, path: Path
+        self,
+        process: SimulatedProcess,
+        dialed: Address,
+        target: SimulatedHost,
+        endpoint: Address,
+        path: TcpPath,
     ) -> ConnectedSocket:
         ip, port = endpoint
         bound = target.listeners.get(port, {})
@@ -260,7 +265,7 @@ class NetworkStack:
         return client
 
 
-def _is_local(host: Host, ip: str) -> bool:
+def _is_local(host: SimulatedHost, ip: str) -> bool:
     return ip in (ANY_ADDRESS, host.ip) or ip.startswith("127.")
 
 

@@ -6,7 +6,7 @@ queue keeps the order, and reading opens the sender's window at once.
 
 Loss is decided when a segment arrives. If the path is cut then, the whole queue waits and is retried with Linux's
 backoff, until it gets through or the sender fails with ETIMEDOUT. A host that loses power sends nothing, so its peer
-notices only by sending data or a keepalive probe. No descriptor is real, so ``Watcher`` stands in for the selector.
+notices only by sending data or a keepalive probe. No descriptor is real, so ``ReadinessWatcher`` stands in for the selector.
 """
 
 import asyncio
@@ -24,8 +24,8 @@ from typing import Any, Final, NamedTuple, Protocol
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.simulation.network import options
 from kube.simulation.network.findings import Findings
-from kube.simulation.network.hosts import Address, Host, Process
-from kube.simulation.network.timeline import Timeline
+from kube.simulation.network.hosts import Address, SimulatedHost, SimulatedProcess
+from kube.simulation.network.timeline import DeliveryTimeline
 
 WINDOW_BYTES: Final = 256 * 1024
 """The most data that a socket can have sent and its peer has not read."""
@@ -59,21 +59,21 @@ class Kernel(Protocol):
     def allocate_descriptor(self) -> int: ...
 
 
-class Path(NamedTuple):
+class TcpPath(NamedTuple):
     """What both ends of a connection share."""
 
     name: str
     latency: float
-    get_delay: Callable[[Host, Host], float]
+    get_delay: Callable[[SimulatedHost, SimulatedHost], float]
     """Returns the seconds that faults add to the latency. Raises PacketLostError."""
-    timeline: Timeline | None
+    timeline: DeliveryTimeline | None
 
     def report(self, problem: str) -> None:
         if self.timeline is not None:
             self.timeline.record_failure(f"{self.name}: {problem}")
 
 
-class Watcher:
+class ReadinessWatcher:
     """Calls a reader or writer callback in each loop iteration while its socket is ready, as a selector does."""
 
     __slots__ = ("_is_ready", "_is_scheduled", "_kernel", "callback")
@@ -102,11 +102,11 @@ class MemorySocket:
     type = socket.SOCK_STREAM
     proto = socket.IPPROTO_TCP
 
-    def __init__(self, kernel: Kernel, process: Process, address: Address) -> None:
+    def __init__(self, kernel: Kernel, process: SimulatedProcess, address: Address) -> None:
         self.process = process
         self.is_closed = False
-        self.reader = Watcher(kernel, self.is_readable)
-        self.writer = Watcher(kernel, self.is_writable)
+        self.reader = ReadinessWatcher(kernel, self.is_readable)
+        self.writer = ReadinessWatcher(kernel, self.is_writable)
         self._kernel = kernel
         self._address = address
         self.options: dict[options.Option, int | bytes] = dict(options.DEFAULTS)
@@ -165,9 +165,9 @@ class ConnectedSocket(MemorySocket):
     def __init__(
         self,
         kernel: Kernel,
-        process: Process,
+        process: SimulatedProcess,
         addresses: tuple[Address, Address],
-        path: Path,
+        path: TcpPath,
         client: "ConnectedSocket | None" = None,
     ) -> None:
         """``addresses`` are the local and the remote address. The server's end is given the ``client``."""
@@ -435,7 +435,7 @@ def _is_zero_linger(value: int | bytes) -> bool:
 
 class ListeningSocket(MemorySocket):
     def __init__(
-        self, kernel: Kernel, process: Process, address: Address, on_close: Callable[[], object]
+        self, kernel: Kernel, process: SimulatedProcess, address: Address, on_close: Callable[[], object]
     ) -> None:
         super().__init__(kernel, process, address)
         self.is_listening = False

@@ -12,7 +12,7 @@ _LAST_ENTRIES: Final = 6
 
 
 @dataclass(slots=True)
-class Entry:
+class DeliveryEntry:
     time: float
     text: str
     is_failure: bool
@@ -26,13 +26,13 @@ class Entry:
         return f"{self.time:9.3f}s {mark} {self.text}{repeats}"
 
 
-class Timeline:
+class DeliveryTimeline:
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self.entries: deque[Entry] = deque(maxlen=_MAX_ENTRIES)
+        self.entries: deque[DeliveryEntry] = deque(maxlen=_MAX_ENTRIES)
 
     def record(self, text: str, pod: str = "") -> None:
-        self.entries.append(Entry(self._now(), text, is_failure=False, pod=pod))
+        self.entries.append(DeliveryEntry(self._now(), text, is_failure=False, pod=pod))
 
     def record_failure(self, text: str) -> None:
         """Records a failure. If nothing but failures has happened since an equal one, that one is counted again."""
@@ -42,7 +42,7 @@ class Timeline:
             if entry.text == text:
                 entry.count += 1
                 return
-        self.entries.append(Entry(self._now(), text, is_failure=True))
+        self.entries.append(DeliveryEntry(self._now(), text, is_failure=True))
 
     def format(self, *, is_complete: bool = False) -> str:
         """Returns the first and the last few failures with what led up to each, and the end of the run."""

@@ -16,7 +16,7 @@ from kube.simulation.patches.locks import EarlierLocks
 from kube.simulation.patches.loop import PatchedLoop
 from kube.simulation.patches.references import Reference, find_references, list_foreign_holders
 from kube.simulation.patches.settings import ProcessSettings
-from kube.simulation.patches.table import CONTEXT_MANAGERS, TABLE, Row
+from kube.simulation.patches.table import CONTEXT_MANAGERS, TABLE, PatchRow
 from kube.simulation.scope import SCOPE, is_user_code
 
 _CLOCK_PATHS: Final = ("time:monotonic", "time:perf_counter")
@@ -29,7 +29,7 @@ class _Switch:
 
     __slots__ = ("__weakref__", "__wrapped__", "_is_for_settings", "_path", "_replacement")
 
-    def __init__(self, path: str, real: Any, row: Row) -> None:
+    def __init__(self, path: str, real: Any, row: PatchRow) -> None:
         self.__wrapped__ = real
         self._path = path
         self._replacement = row.replacement
@@ -69,7 +69,7 @@ class _ClassSwitch(_Switch):
         return isinstance(instance, self.__wrapped__)
 
 
-def _wrap_method(real: Any, row: Row) -> Any:
+def _wrap_method(real: Any, row: PatchRow) -> Any:
     if isinstance(real, property):
         return property(_wrap_method(real.fget, row))
     if isinstance(real, classmethod):
@@ -155,7 +155,7 @@ _ALIASES: Final = _Aliases()
 _IN_USE: Final = _thread.allocate_lock()
 
 
-def _apply_row(row: Row, undo: ExitStack) -> None:
+def _apply_row(row: PatchRow, undo: ExitStack) -> None:
     module, _, attribute = row.owner.partition(":")
     owner = getattr(sys.modules[module], attribute, None) if attribute else sys.modules[module]
     for name in row.names.split():
@@ -187,7 +187,7 @@ def _is_mock(function: object) -> bool:
     return hasattr(function, "mock_calls")
 
 
-def _apply_rows(rows: dict[str, list[Row]], patched: set[object], undo: ExitStack, name: str) -> None:
+def _apply_rows(rows: dict[str, list[PatchRow]], patched: set[object], undo: ExitStack, name: str) -> None:
     """Applies the rows of a module once to each copy of it. ``patched`` has those copies."""
     if name in rows and (module := sys.modules.get(name)) is not None and module not in patched:
         patched.add(module)
@@ -216,7 +216,7 @@ def install_patches(any_loop: VirtualTimeLoop) -> Iterator[None]:
         settings = ProcessSettings(any_loop.findings) if loop is None else loop.settings
         settings.save(is_patched=loop is not None)
         undo.callback(_restore_after_containers, any_loop, settings.restore)
-        rows: dict[str, list[Row]] = {}
+        rows: dict[str, list[PatchRow]] = {}
         for row in TABLE:
             if loop is not None or row.is_unconditional or row.is_for_settings:
                 rows.setdefault(row.owner.partition(":")[0], []).append(row)

@@ -8,7 +8,7 @@ import os
 import sys
 from typing import Any, Final
 
-from kube.simulation.network.hosts import Process
+from kube.simulation.network.hosts import SimulatedProcess
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.process import only_in_containers
 from kube.simulation.patches.settings import get_settings
@@ -20,18 +20,18 @@ _UNCHANGED: Final = -1
 _PRIO_PROCESS: Final = 0
 
 
-def _store(process: Process, real: Any, key: object, value: object) -> None:
+def _store(process: SimulatedProcess, real: Any, key: object, value: object) -> None:
     settings = get_settings()
     settings.privileges[process, key] = value
     settings.note_no_effect(real.__name__)
 
 
-def _load(process: Process, key: object, default: object) -> Any:
+def _load(process: SimulatedProcess, key: object, default: object) -> Any:
     return get_settings().privileges.get((process, key), default)
 
 
 @only_in_containers
-def set_ids(process: Process, real: Any, *numbers: int) -> None:
+def set_ids(process: SimulatedProcess, real: Any, *numbers: int) -> None:
     name = real.__name__
     for roles, number in zip(_SET_IDS[name[:-3]], map(operator.index, numbers), strict=True):
         for role in roles if number != _UNCHANGED else ():
@@ -39,7 +39,7 @@ def set_ids(process: Process, real: Any, *numbers: int) -> None:
 
 
 @only_in_containers
-def get_ids(process: Process, real: Any) -> Any:
+def get_ids(process: SimulatedProcess, real: Any) -> Any:
     name = real.__name__
     if role := _GET_IDS.get(name[:-3]):
         return _load(process, role + name[-3:], real())
@@ -47,26 +47,26 @@ def get_ids(process: Process, real: Any) -> Any:
 
 
 @only_in_containers
-def set_groups(process: Process, real: Any, groups: Any) -> None:
+def set_groups(process: SimulatedProcess, real: Any, groups: Any) -> None:
     _store(process, real, "groups", list(map(operator.index, groups)))
 
 
 @only_in_containers
-def initialize_groups(process: Process, real: Any, user: str, group: int) -> None:
+def initialize_groups(process: SimulatedProcess, real: Any, user: str, group: int) -> None:
     _store(process, real, "groups", vars(os)["getgrouplist"](user, group))
 
 
 @only_in_containers
-def get_groups(process: Process, real: Any) -> list[int]:
+def get_groups(process: SimulatedProcess, real: Any) -> list[int]:
     return list(_load(process, "groups", real()))
 
 
-def _store_priority(process: Process, real: Any, priority: int) -> None:
+def _store_priority(process: SimulatedProcess, real: Any, priority: int) -> None:
     _store(process, real, "priority", max(-20, min(operator.index(priority), 19)))
 
 
 @only_in_containers
-def add_niceness(process: Process, real: Any, increment: int) -> Any:
+def add_niceness(process: SimulatedProcess, real: Any, increment: int) -> Any:
     if increment:
         _store_priority(process, real, _load(process, "priority", real(0)) + increment)
     return _load(process, "priority", real(0))
@@ -77,7 +77,7 @@ def _is_own(which: int, who: int) -> bool:
 
 
 @only_in_containers
-def set_priority(process: Process, real: Any, which: int, who: int, priority: int) -> None:
+def set_priority(process: SimulatedProcess, real: Any, which: int, who: int, priority: int) -> None:
     if _is_own(which, who):
         _store_priority(process, real, priority)
     else:
@@ -85,7 +85,7 @@ def set_priority(process: Process, real: Any, which: int, who: int, priority: in
 
 
 @only_in_containers
-def get_priority(process: Process, real: Any, which: int, who: int) -> Any:
+def get_priority(process: SimulatedProcess, real: Any, which: int, who: int) -> Any:
     priority = real(which, who)
     return _load(process, "priority", priority) if _is_own(which, who) else priority
 
@@ -96,7 +96,7 @@ def _exceeds(limit: int, other: int) -> bool:
 
 
 @only_in_containers
-def set_limit(process: Process, real: Any, kind: int, limits: Any) -> None:
+def set_limit(process: SimulatedProcess, real: Any, kind: int, limits: Any) -> None:
     """A higher soft limit really applies, because the container may need it, and it can be undone."""
     soft, hard = map(operator.index, limits)
     if _exceeds(soft, hard):
@@ -115,12 +115,12 @@ def set_limit(process: Process, real: Any, kind: int, limits: Any) -> None:
 
 
 @only_in_containers
-def get_limit(process: Process, real: Any, kind: int) -> Any:
+def get_limit(process: SimulatedProcess, real: Any, kind: int) -> Any:
     return _load(process, kind, real(kind))
 
 
 @only_in_containers
-def exchange_limit(process: Process, real: Any, pid: int, kind: int, limits: Any = None) -> Any:
+def exchange_limit(process: SimulatedProcess, real: Any, pid: int, kind: int, limits: Any = None) -> Any:
     if not _is_own(_PRIO_PROCESS, pid):
         return real(pid, kind) if limits is None else real(pid, kind, limits)
     previous = _load(process, kind, real(pid, kind))

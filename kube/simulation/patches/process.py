@@ -9,7 +9,7 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from functools import partial
 from typing import Any
 
-from kube.simulation.network.hosts import Process, find_process
+from kube.simulation.network.hosts import SimulatedProcess, find_process
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import create_system_context, get_loop, get_process
 from kube.simulation.patches.settings import get_settings
@@ -90,35 +90,35 @@ def do_nothing(*_: Any) -> None:
 
 
 @only_in_containers
-def get_hostname(process: Process, _: Any) -> str:
+def get_hostname(process: SimulatedProcess, _: Any) -> str:
     return process.host.hostname
 
 
 @only_in_containers
-def get_uname(process: Process, real: Any) -> Any:
+def get_uname(process: SimulatedProcess, real: Any) -> Any:
     system, _, *others = result = real()
     return type(result)((system, process.host.hostname, *others))
 
 
 @only_in_containers
-def get_platform_uname(process: Process, real: Any) -> Any:
+def get_platform_uname(process: SimulatedProcess, real: Any) -> Any:
     with use_real_functions():  # the result is cached
         result = real()
     return type(result)(result.system, process.host.hostname, result.release, result.version, result.machine)
 
 
 @only_in_containers
-def list_tasks(process: Process, real: Any, loop: Any = None) -> set[Any]:
+def list_tasks(process: SimulatedProcess, real: Any, loop: Any = None) -> set[Any]:
     return {task for task in real(loop) if find_process(task) is process}
 
 
 @only_in_containers
-def get_signal_handler(_: Process, __: Any, number: int) -> Any:
+def get_signal_handler(_: SimulatedProcess, __: Any, number: int) -> Any:
     return get_loop().get_state().signal_handlers.get(number, signal.SIG_DFL)
 
 
 @only_in_containers
-def set_signal_handler(process: Process, _: Any, number: int, handler: Any) -> Any:
+def set_signal_handler(process: SimulatedProcess, _: Any, number: int, handler: Any) -> Any:
     if SCOPE.thread is not None:
         raise ValueError("signal only works in main thread of the main interpreter")
     loop = get_loop()
@@ -138,7 +138,7 @@ def set_signal_handler(process: Process, _: Any, number: int, handler: Any) -> A
 
 
 @only_in_containers
-def raise_signal(process: Process, _: Any, number: int) -> None:
+def raise_signal(process: SimulatedProcess, _: Any, number: int) -> None:
     """A container's first process ignores a signal of its own that has no handler. Python has one for SIGINT."""
     if number in process.signal_handlers:
         process.signal_handlers[number]()
@@ -151,7 +151,7 @@ def raise_signal(process: Process, _: Any, number: int) -> None:
 
 
 @only_in_containers
-def kill(_: Process, real: Any, pid: int, number: int) -> None:
+def kill(_: SimulatedProcess, real: Any, pid: int, number: int) -> None:
     if pid in (0, 1, os.getpid()):
         raise_signal(real, number)
     else:
@@ -164,13 +164,15 @@ def refuse_alarm(*_: Any) -> None:
 
 
 @only_in_containers
-def exit_immediately(process: Process, _: Any, status: int = 128 + signal.SIGABRT) -> None:
+def exit_immediately(process: SimulatedProcess, _: Any, status: int = 128 + signal.SIGABRT) -> None:
     process.exit(status, is_immediate=True)
     get_loop().wait_until(bool)
 
 
 @only_in_containers
-def register_exit_function(_: Process, real: Any, function: Any, /, *arguments: Any, **options: Any) -> Any:
+def register_exit_function(
+    _: SimulatedProcess, real: Any, function: Any, /, *arguments: Any, **options: Any
+) -> Any:
     # weakref registers one function for the finalizers of the whole interpreter.
     if IS_SHARED_IMPORT.get() or getattr(function, "__module__", "") == "weakref":
         return real(function, *arguments, **options)
@@ -182,7 +184,7 @@ def register_exit_function(_: Process, real: Any, function: Any, /, *arguments: 
 
 
 @only_in_containers
-def unregister_exit_function(_: Process, __: Any, function: object) -> None:
+def unregister_exit_function(_: SimulatedProcess, __: Any, function: object) -> None:
     functions = get_loop().get_state().exit_functions
     functions[:] = [each for each in functions if each[0] != function]
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kube.simulation.network.findings import REAL_TIME_ADVICE, Findings
-from kube.simulation.network.hosts import Process
+from kube.simulation.network.hosts import SimulatedProcess
 
 CHECK_SECONDS: Final = 1.0
 _MAX_IDLE_CHECKS: Final = 5
@@ -33,7 +33,7 @@ def _create_gate() -> _thread.LockType:
 
 
 class SimulatedThread:
-    def __init__(self, thread: threading.Thread, process: Process | None) -> None:
+    def __init__(self, thread: threading.Thread, process: SimulatedProcess | None) -> None:
         self.thread = thread
         self.process = process
         self.is_daemon = thread.daemon
@@ -46,7 +46,7 @@ class SimulatedThread:
         self.turn_ended = _create_gate()
 
 
-class Scheduler:
+class CallbackScheduler:
     def __init__(self, findings: Findings, count_iterations: Callable[[], int]) -> None:
         self.threads: dict[threading.Thread, SimulatedThread] = {}
         self.is_in_real_call = False

@@ -6,7 +6,7 @@ from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
-from kube.simulation.network.hosts import Process
+from kube.simulation.network.hosts import SimulatedProcess
 from kube.simulation.patches.imports import IS_SHARED_IMPORT
 from kube.simulation.patches.loop import get_process
 from kube.simulation.patches.mocks import list_targets
@@ -22,7 +22,7 @@ def keep_changes_of_test(real: Any, /, *arguments: Any, **options: Any) -> None:
 
 
 @only_in_containers
-def close_log_handler(_: Process, real: Any, handler: logging.Handler) -> None:
+def close_log_handler(_: SimulatedProcess, real: Any, handler: logging.Handler) -> None:
     """``dictConfig`` closes all handlers in the interpreter, including that of ``pytest --log-file``."""
     if handler not in get_settings().host_handlers:
         real(handler)
@@ -32,7 +32,7 @@ def observe_setter(variable: str = "") -> Any:
     """For a setting that can't be compared. ``variable`` is the global that keeps it, and is restored after the run."""
 
     @only_in_containers
-    def call(_: Process, real: Any, /, *arguments: Any, **options: Any) -> Any:
+    def call(_: SimulatedProcess, real: Any, /, *arguments: Any, **options: Any) -> Any:
         if not IS_SHARED_IMPORT.get():
             get_settings().note_change(real.__name__)
             if variable:
@@ -58,7 +58,7 @@ def register(real: Any, /, *arguments: Any, **options: Any) -> None:
 
 
 @only_in_containers
-def register_codec(process: Process, real: Any, search: Any) -> None:
+def register_codec(process: SimulatedProcess, real: Any, search: Any) -> None:
     real(search)
     settings = get_settings()
     if settings.fresh.is_calling(process):
@@ -70,7 +70,7 @@ def register_codec(process: Process, real: Any, search: Any) -> None:
 
 
 @only_in_containers
-def register_error_handler(_: Process, real: Any, name: str, handler: Any) -> None:
+def register_error_handler(_: SimulatedProcess, real: Any, name: str, handler: Any) -> None:
     """Python can replace a codec's error handler, but not remove it."""
     if not IS_SHARED_IMPORT.get():
         settings = get_settings()
@@ -82,7 +82,7 @@ def register_error_handler(_: Process, real: Any, name: str, handler: Any) -> No
 
 
 @only_in_containers
-def add_audit_hook(process: Process, real: Any, hook: Any) -> None:
+def add_audit_hook(process: SimulatedProcess, real: Any, hook: Any) -> None:
     """Python can't remove an audit hook, so a wrapper selects the events that reach it."""
     settings = get_settings()
     if IS_SHARED_IMPORT.get():

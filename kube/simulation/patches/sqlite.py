@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.base.cache import memoize
 from kube.base.on_demand import LazyModule
-from kube.simulation.network.hosts import Process
+from kube.simulation.network.hosts import SimulatedProcess
 from kube.simulation.patches.loop import get_process
 from kube.simulation.scope import SCOPE
 
@@ -110,7 +110,7 @@ class _WaitingConnection(_Base):  # type: ignore[misc]  # a mixin
 class _OpenDatabase:
     """Releases a connection's locks when its container ends, as the kernel would."""
 
-    def __init__(self, connection: Any, process: Process) -> None:
+    def __init__(self, connection: Any, process: SimulatedProcess) -> None:
         self._connection = weakref.ref(connection, lambda _: process.sockets.pop(self, None))
         process.sockets[self] = None
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from kube.store.raft.messages import Entry, Snapshot
-from kube.store.raft.storage import LogCompactedError, Storage
+from kube.store.raft.messages import Entry, RaftSnapshot
+from kube.store.raft.storage import LogCompactedError, RaftStorage
 
 
 class RaftLog:
@@ -13,7 +13,7 @@ class RaftLog:
     ``unstable_snapshot``, it precedes them all.
     """
 
-    def __init__(self, storage: Storage, committed: int, applied: int) -> None:
+    def __init__(self, storage: RaftStorage, committed: int, applied: int) -> None:
         self.storage = storage
         self.last_index = storage.last_index()
         self.last_term = storage.term(self.last_index)
@@ -24,7 +24,7 @@ class RaftLog:
         """The highest log index that has been passed to the application to apply."""
         self.unstable: list[Entry] = []
         self.unstable_start = self.last_index + 1
-        self.unstable_snapshot: Snapshot | None = None
+        self.unstable_snapshot: RaftSnapshot | None = None
         self.ready_end = self.unstable_start
         """The index of the first entry that has not yet been handed to the application to be persisted."""
         if self.committed > self.last_index or self.applied > self.committed:
@@ -169,7 +169,7 @@ class RaftLog:
         self.committed = index
         return True
 
-    def restore(self, snapshot: Snapshot) -> None:
+    def restore(self, snapshot: RaftSnapshot) -> None:
         """Replaces the whole log with a snapshot."""
         self.unstable_snapshot = snapshot
         self.unstable = []

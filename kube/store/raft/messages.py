@@ -83,7 +83,7 @@ class ConfChange(msgspec.Struct, frozen=True, tag=True, array_like=True):
     context: object | None = None
 
 
-class Snapshot(msgspec.Struct, frozen=True):
+class RaftSnapshot(msgspec.Struct, frozen=True):
     """The state machine's state after applying the entry with this ``index`` and ``term``. ``data`` can be
     any immutable object.
     """
@@ -175,7 +175,7 @@ class HeartbeatResponse(_Message, frozen=True, tag=True):
 class InstallSnapshot(_Message, frozen=True, tag=True):
     """Carries a whole snapshot in one message (Raft §7). The follower replies with an AppendResponse."""
 
-    snapshot: Snapshot
+    snapshot: RaftSnapshot
 
 
 class TimeoutNow(_Message, frozen=True, tag=True):

@@ -20,7 +20,7 @@ class ProgressState(Enum):
 _PROBE, _REPLICATE, _SNAPSHOT = ProgressState.PROBE, ProgressState.REPLICATE, ProgressState.SNAPSHOT
 
 
-class Progress:
+class FollowerProgress:
     """The replication state of one follower.
 
     - ``match``: the follower's log equals the leader's up to this index.

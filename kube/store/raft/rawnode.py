@@ -7,10 +7,10 @@ import msgspec
 
 from kube.store.raft import reconfiguration, replication, transfer
 from kube.store.raft.config import Config
-from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, Message, ReadState, Snapshot
+from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, Message, RaftSnapshot, ReadState
 from kube.store.raft.raft import Raft, Role
-from kube.store.raft.status import Status, get_status
-from kube.store.raft.storage import Storage
+from kube.store.raft.status import RaftStatus, get_status
+from kube.store.raft.storage import RaftStorage
 
 _LEADER = Role.LEADER
 
@@ -29,7 +29,7 @@ class Ready(msgspec.Struct, frozen=True):
     """Set if the term or vote changed, or if new entries come with a new commit index. Also set after a
     ConfChange, so that a restarted member does not ask removed members for votes.
     """
-    snapshot: Snapshot | None
+    snapshot: RaftSnapshot | None
     entries: list[Entry]
     messages: list[Message]
     committed: list[Entry]
@@ -49,7 +49,7 @@ class RawNode:
     between are returned by the next ``ready()``.
     """
 
-    def __init__(self, config: Config, storage: Storage, rng: random.Random, applied: int = 0) -> None:
+    def __init__(self, config: Config, storage: RaftStorage, rng: random.Random, applied: int = 0) -> None:
         """``applied`` is the last index that the state machine has applied. The storage's ConfState must be
         the configuration at that index. A member that joins an existing cluster starts with an empty
         ConfState and learns the configuration from the leader.
@@ -113,7 +113,7 @@ class RawNode:
         """The configuration as of the last applied entry, for a snapshot at that entry."""
         return self.raft.conf
 
-    def status(self) -> Status:
+    def status(self) -> RaftStatus:
         return get_status(self.raft)
 
     def has_ready(self) -> bool:

@@ -1,7 +1,7 @@
 """The leader's heartbeats and ReadIndex handling (Raft §8, dissertation §6.4)."""
 
 from kube.store.raft.messages import Heartbeat, ReadIndexRequest, ReadIndexResponse, ReadState
-from kube.store.raft.progress import Progress
+from kube.store.raft.progress import FollowerProgress
 from kube.store.raft.read_only import PendingRead
 from kube.store.raft.state import RaftState
 
@@ -11,7 +11,7 @@ def broadcast_heartbeat(raft: RaftState, round_: int) -> None:
         raft.messages.append(build_heartbeat(raft, member, progress, round_))
 
 
-def build_heartbeat(raft: RaftState, to: int, progress: Progress, round_: int) -> Heartbeat:
+def build_heartbeat(raft: RaftState, to: int, progress: FollowerProgress, round_: int) -> Heartbeat:
     """Builds a heartbeat. Its commit index is capped at ``match``, because the logs may differ beyond that
     (Raft §5.3).
     """

@@ -9,7 +9,7 @@ from kube.store.raft.messages import (
     InstallSnapshot,
     TimeoutNow,
 )
-from kube.store.raft.progress import Progress, ProgressState
+from kube.store.raft.progress import FollowerProgress, ProgressState
 from kube.store.raft.reads import acknowledge_reads, start_deferred_reads
 from kube.store.raft.state import RaftState
 from kube.store.raft.storage import LogCompactedError, SnapshotUnavailableError
@@ -31,7 +31,7 @@ def broadcast_append(raft: RaftState) -> None:
         send_append(raft, member, progress)
 
 
-def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool = True) -> bool:
+def send_append(raft: RaftState, to: int, progress: FollowerProgress, *, if_empty: bool = True) -> bool:
     """Sends AppendEntries to a follower, or a snapshot if the entries that it needs are compacted. Returns
     whether anything was sent.
 
@@ -59,7 +59,7 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     return True
 
 
-def send_pending_appends(raft: RaftState, to: int, progress: Progress) -> None:
+def send_pending_appends(raft: RaftState, to: int, progress: FollowerProgress) -> None:
     """Sends appends until the follower has all entries or its window is full."""
     log = raft.log
     while progress.next <= log.last_index and send_append(raft, to, progress, if_empty=False):
@@ -76,7 +76,7 @@ def broadcast_deferred_entries(raft: RaftState, but: int = NO_NODE) -> None:
             send_pending_appends(raft, member, progress)
 
 
-def _send_snapshot(raft: RaftState, to: int, progress: Progress) -> bool:
+def _send_snapshot(raft: RaftState, to: int, progress: FollowerProgress) -> bool:
     if not progress.recent_active:
         return False
     try:
@@ -119,7 +119,7 @@ def on_append_response(raft: RaftState, message: AppendResponse) -> None:
         send_timeout_now(raft, member)
 
 
-def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: Progress) -> None:
+def _on_append_rejected(raft: RaftState, message: AppendResponse, progress: FollowerProgress) -> None:
     if message.unconfigured:
         if progress.state is not ProgressState.SNAPSHOT:
             _send_snapshot(raft, message.from_, progress)

@@ -13,10 +13,10 @@ from typing import Any, ClassVar
 from kube.store.raft.config import Config
 from kube.store.raft.log import RaftLog
 from kube.store.raft.messages import NO_NODE, ConfState, HardState, Message, ReadState
-from kube.store.raft.progress import Progress
+from kube.store.raft.progress import FollowerProgress
 from kube.store.raft.quorum import MajorityConfig
 from kube.store.raft.read_only import ReadIndexQueue
-from kube.store.raft.storage import Storage
+from kube.store.raft.storage import RaftStorage
 
 
 class Role(Enum):
@@ -92,7 +92,7 @@ class RaftState:
     HANDLERS: ClassVar[Mapping[Role, Mapping[type, Callable[[Any, Any], None]]]] = {}
     """The handlers for messages of the current term, by role and message type."""
 
-    def __init__(self, config: Config, storage: Storage, rng: random.Random, applied: int = 0) -> None:
+    def __init__(self, config: Config, storage: RaftStorage, rng: random.Random, applied: int = 0) -> None:
         hard_state, conf = storage.initial_state()
         self.config = config
         self.id = config.id
@@ -126,11 +126,11 @@ class RaftState:
 
     def _reset_leadership(self) -> None:
         """Resets the fields that only a leader uses."""
-        self.progress: dict[int, Progress] = {}
+        self.progress: dict[int, FollowerProgress] = {}
         """The replication progress of every member, including the leader and learners. Empty unless this
         member is the leader.
         """
-        self.peers: tuple[tuple[int, Progress], ...] = ()
+        self.peers: tuple[tuple[int, FollowerProgress], ...] = ()
         """The items of ``progress`` for all members except the leader."""
         self.matched: dict[int, int] = {}
         """Maps each voter to its ``match`` index, for computing the commit index. The leader's own value is
@@ -217,7 +217,8 @@ class RaftState:
         config = self.config
         known, matched = self.progress, self.matched
         self.progress = progress = {
-            member: known.get(member) or Progress(new_next, config.max_inflight, config.max_inflight_bytes)
+            member: known.get(member)
+            or FollowerProgress(new_next, config.max_inflight, config.max_inflight_bytes)
             for member in self.conf.members
         }
         self.peers = tuple(item for item in progress.items() if item[0] != self.id)

@@ -1,9 +1,9 @@
-"""A member's status, for monitoring (etcd-io/raft's ``Status``)."""
+"""A member's status, for monitoring (etcd-io/raft's ``RaftStatus``)."""
 
 import msgspec
 
 from kube.store.raft.messages import ConfState, HardState
-from kube.store.raft.progress import Progress, ProgressState
+from kube.store.raft.progress import FollowerProgress, ProgressState
 from kube.store.raft.state import RaftState, Role
 
 
@@ -29,7 +29,7 @@ class ProgressStatus(msgspec.Struct, frozen=True):
     recent_active: bool
 
 
-class Status(msgspec.Struct, frozen=True):
+class RaftStatus(msgspec.Struct, frozen=True):
     """A copy of a Raft member's state.
 
     Only a leader fills ``progress``, with one entry per member, sorted by ID. In the leader's own entry,
@@ -48,8 +48,8 @@ class Status(msgspec.Struct, frozen=True):
     progress: tuple[ProgressStatus, ...]
 
 
-def get_status(raft: RaftState) -> Status:
-    return Status(
+def get_status(raft: RaftState) -> RaftStatus:
+    return RaftStatus(
         raft.id,
         raft.role,
         raft.leader,
@@ -62,7 +62,7 @@ def get_status(raft: RaftState) -> Status:
     )
 
 
-def _build_progress_status(raft: RaftState, member: int, progress: Progress) -> ProgressStatus:
+def _build_progress_status(raft: RaftState, member: int, progress: FollowerProgress) -> ProgressStatus:
     own = member == raft.id
     return ProgressStatus(
         member,

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, RaftSnapshot
 
 
 class LogCompactedError(Exception):
@@ -13,7 +13,7 @@ class SnapshotUnavailableError(Exception):
     """No snapshot is available to send right now. Raft retries later."""
 
 
-class Storage(Protocol):
+class RaftStorage(Protocol):
     """The read-only view of stable storage that Raft uses. The application does all writes, and persists them
     before it sends messages.
     """
@@ -36,18 +36,18 @@ class Storage(Protocol):
         """Returns the entries in [low, high). Raises LogCompactedError if ``low`` is below first_index()."""
         ...
 
-    def snapshot(self) -> Snapshot:
+    def snapshot(self) -> RaftSnapshot:
         """Returns the latest snapshot. Raises SnapshotUnavailableError if it is not ready."""
         ...
 
 
-def get_log_position(storage: Storage) -> tuple[int, int]:
+def get_log_position(storage: RaftStorage) -> tuple[int, int]:
     """Returns the term and index of the last entry. A higher result is a more up-to-date log (Raft §5.4.1)."""
     last = storage.last_index()
     return storage.term(last), last
 
 
-class StableStorage(Storage, Protocol):
+class StableStorage(RaftStorage, Protocol):
     """The write interface that the application uses. ``log_size`` is the total size of the entries in bytes."""
 
     log_size: int
@@ -64,11 +64,11 @@ class StableStorage(Storage, Protocol):
         """
         ...
 
-    def save_snapshot(self, snapshot: Snapshot) -> None:
+    def save_snapshot(self, snapshot: RaftSnapshot) -> None:
         """Stores a snapshot of this member's own state machine. The log is kept until ``compact`` is called."""
         ...
 
-    def apply_snapshot(self, snapshot: Snapshot) -> None:
+    def apply_snapshot(self, snapshot: RaftSnapshot) -> None:
         """Durably stores a snapshot from the leader, and starts an empty log after it."""
         ...
 
@@ -86,7 +86,7 @@ class MemoryStorage:
 
     def __init__(self, voters: tuple[int, ...]) -> None:
         self._hard_state = HardState()
-        self._snapshot = Snapshot(conf=ConfState(tuple(sorted(voters))))
+        self._snapshot = RaftSnapshot(conf=ConfState(tuple(sorted(voters))))
         self._entries: list[Entry] = []
         self._start = 0
         self._start_term = 0
@@ -120,7 +120,7 @@ class MemoryStorage:
             raise LogCompactedError(low)
         return self._entries[low - start : high - start]
 
-    def snapshot(self) -> Snapshot:
+    def snapshot(self) -> RaftSnapshot:
         return self._snapshot
 
     # ---- write
@@ -159,12 +159,12 @@ class MemoryStorage:
         kept.extend(entries)
         self.log_size += sum([entry.size for entry in entries])
 
-    def save_snapshot(self, snapshot: Snapshot) -> None:
+    def save_snapshot(self, snapshot: RaftSnapshot) -> None:
         if snapshot.index < self._snapshot.index:
             raise AssertionError(f"snapshot {snapshot.index} is older than {self._snapshot.index}")
         self._snapshot = snapshot
 
-    def apply_snapshot(self, snapshot: Snapshot) -> None:
+    def apply_snapshot(self, snapshot: RaftSnapshot) -> None:
         self.save_snapshot(snapshot)
         self._entries = []
         self._start, self._start_term = snapshot.index, snapshot.term

@@ -23,7 +23,7 @@ from kube.base.logging import USER, get_logger
 from kube.store import codec
 from kube.store.codec import CodecError
 from kube.store.errors import CorruptError
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.raft.storage import MemoryStorage, get_log_position
 from kube.store.wal.disk import LOCK, DataDirectoryError, OsDisk, WalDisk
 from kube.store.wal.log import WalSettings
@@ -167,7 +167,7 @@ def open_store(
 def open_member_directory(
     path: Path,
     identity: WalIdentity,
-    initial: Snapshot,
+    initial: RaftSnapshot,
     rng: random.Random,
     options: StorageOptions | None = None,
 ) -> StoreDirectory:
@@ -256,7 +256,7 @@ def _locate_member(path: Path, stored: StoreMetadataFile, member: int, rng: rand
 
 
 def restore_store(
-    path: Path, members: tuple[int, ...], snapshot: Snapshot, rng: random.Random, *, cluster_id: int = 0
+    path: Path, members: tuple[int, ...], snapshot: RaftSnapshot, rng: random.Random, *, cluster_id: int = 0
 ) -> None:
     """Creates a store in ``path`` whose members all start from the backup ``snapshot``. This call blocks.
 
@@ -423,7 +423,7 @@ def create_members(
     disk: WalDisk,
     path: Path,
     members: tuple[int, ...],
-    snapshot: Snapshot,
+    snapshot: RaftSnapshot,
     *,
     rng: random.Random,
     options: StorageOptions | None = None,

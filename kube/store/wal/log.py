@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from kube.base.logging import get_logger
-from kube.store.raft.messages import Entry, HardState, Snapshot
+from kube.store.raft.messages import Entry, HardState, RaftSnapshot
 from kube.store.wal.disk import WalDisk, WalFile
 from kube.store.wal.record import FRAME_BYTES, encode_frame
 from kube.store.wal.segment import (
@@ -121,7 +121,7 @@ class Wal:
         return self._end
 
     def append(
-        self, hard_state: HardState, entries: Sequence[Entry], snapshot: Snapshot | None = None
+        self, hard_state: HardState, entries: Sequence[Entry], snapshot: RaftSnapshot | None = None
     ) -> int:
         """Buffers a record for the next ``flush`` and returns its size in bytes. Raises LogFailedError."""
         if self.failed is not None:

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from kube.base.logging import USER, Routine, get_logger
 from kube.store.errors import CorruptError
-from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
+from kube.store.raft.messages import NO_NODE, Entry, HardState, RaftSnapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.wal.disk import WalDisk
 from kube.store.wal.log import Segment, Wal, WalSettings
@@ -71,7 +71,7 @@ class _LoadedSegment(Struct, frozen=True):
 
 def recover_wal_and_snapshot(
     site: WalSettings, *, known: SharedKeyValues | None = None, intern: Intern | None = None
-) -> tuple[Snapshot, RecoveredLog, Wal]:
+) -> tuple[RaftSnapshot, RecoveredLog, Wal]:
     """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
     The last log segment is rewritten, because after a failed fsync the page cache may hold data that is not
@@ -119,7 +119,7 @@ def recover_wal_and_snapshot(
 
 def salvage_member(site: WalSettings) -> MemoryStorage:
     """Returns the newest intact snapshot and the log up to the first damage. Changes no file. This call blocks."""
-    snapshot = Snapshot()
+    snapshot = RaftSnapshot()
     for index, term in list_snapshots(site.disk):
         with suppress(CorruptError):
             _, snapshot = load_snapshot(site.disk, index, term)
@@ -138,7 +138,7 @@ def salvage_member(site: WalSettings) -> MemoryStorage:
     return storage
 
 
-def _find_segment_after(snapshot: Snapshot, segments: list[Segment]) -> int:
+def _find_segment_after(snapshot: RaftSnapshot, segments: list[Segment]) -> int:
     """Returns the position of the segment in which the log continues after the snapshot."""
     return max((at for at, each in enumerate(segments) if each.first_index <= snapshot.index + 1), default=0)
 
@@ -159,7 +159,7 @@ def _list_segments(disk: WalDisk) -> list[Segment]:
 
 def _load_newest_snapshot(
     site: WalSettings, segments: list[Segment], known: SharedKeyValues | None
-) -> Snapshot:
+) -> RaftSnapshot:
     """Returns the newest intact snapshot from which the log continues without a gap."""
     disk = site.disk
     failure: CorruptError | None = None
@@ -279,7 +279,7 @@ def _replay_record(
     tail.entries.extend(entries if intern is None else intern(entries))
 
 
-def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
+def _reconcile_with_snapshot(snapshot: RaftSnapshot, tail: RecoveredLog) -> None:
     """Makes the recovered log agree with the snapshot.
 
     They can disagree after a crash: a leader's snapshot is saved first, and recorded in the log later.
@@ -292,7 +292,7 @@ def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
     tail.hard_state = HardState(term, vote, max(state.commit, snapshot.index))
 
 
-def _check_log_consistency(disk: WalDisk, snapshot: Snapshot, tail: RecoveredLog) -> None:
+def _check_log_consistency(disk: WalDisk, snapshot: RaftSnapshot, tail: RecoveredLog) -> None:
     if tail.start != snapshot.index:
         raise CorruptError(
             f"{disk.path}: the log continues from a snapshot of entry {tail.start}, but the newest intact "

@@ -7,7 +7,7 @@ import msgspec
 
 from kube.store import codec
 from kube.store.codec import StoredEntry
-from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, RaftSnapshot
 from kube.store.repair import decode_or_repair
 from kube.store.wal.record import DamagedFileError
 
@@ -119,7 +119,7 @@ def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
     return WalWriteBatch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
 
 
-def to_snapshot_marker_record(snapshot: Snapshot) -> SnapshotMarkerRecord:
+def to_snapshot_marker_record(snapshot: RaftSnapshot) -> SnapshotMarkerRecord:
     return SnapshotMarkerRecord(snapshot.index, snapshot.term, snapshot.conf)
 
 

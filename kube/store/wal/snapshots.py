@@ -12,7 +12,7 @@ import msgspec
 from kube.base.logging import get_logger
 from kube.store.codec import SnapshotDecoder
 from kube.store.kv import KeyValue
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.wal.disk import WalDisk, WalFile
 from kube.store.wal.record import FRAME_BYTES, DamagedFileError, encode_frame, is_valid_record, payload_length
 from kube.store.wal.segment import WalIdentity
@@ -97,7 +97,7 @@ def _decode_chunk_count(payload: bytes) -> int:
 
 def decode_snapshot_records(
     name: str, payloads: Iterator[bytes], known: SharedKeyValues | None = None
-) -> tuple[WalIdentity, Snapshot]:
+) -> tuple[WalIdentity, RaftSnapshot]:
     """Raises DamagedFileError if the snapshot can't be decoded, or CodecError if it has a newer format."""
     decoder = SnapshotDecoder(known)
     try:
@@ -155,7 +155,7 @@ def list_snapshots(disk: WalDisk) -> list[tuple[int, int]]:
 
 def load_snapshot(
     disk: WalDisk, index: int, term: int, known: SharedKeyValues | None = None
-) -> tuple[WalIdentity, Snapshot]:
+) -> tuple[WalIdentity, RaftSnapshot]:
     """Loads a snapshot file. Raises DamagedFileError, CodecError or OSError."""
     name = snapshot_name(index, term)
     place = f"{disk.path}/{name}"

@@ -19,7 +19,7 @@ from msgspec import Struct
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
 from kube.store import codec
-from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, RaftSnapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.wal import recovery
 from kube.store.wal.disk import WalDisk
@@ -82,7 +82,7 @@ class WalStorage(MemoryStorage):
         identity: WalIdentity,
         options: StorageOptions,
         *,
-        snapshot: Snapshot,
+        snapshot: RaftSnapshot,
         tail: recovery.RecoveredLog,
         wal: Wal,
     ) -> None:
@@ -91,9 +91,9 @@ class WalStorage(MemoryStorage):
         self.identity = identity
         self.options = options
         self._wal = wal
-        self._incoming: Snapshot | None = None
+        self._incoming: RaftSnapshot | None = None
         """A snapshot from the leader that is not on disk yet."""
-        self._unmarked: Snapshot | None = None
+        self._unmarked: RaftSnapshot | None = None
         """A snapshot received from the leader whose marker record has not been written to the write-ahead log yet."""
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
@@ -111,7 +111,7 @@ class WalStorage(MemoryStorage):
         self._writing = False
         self._make_room = False
         """Whether to free disk space by deleting all but the newest snapshot before the next one is written."""
-        self._snapshot_wanted: Callable[[Snapshot], None] | None = None
+        self._snapshot_wanted: Callable[[RaftSnapshot], None] | None = None
         super().apply_snapshot(snapshot)
         super().save(tail.hard_state, tail.entries, must_sync=True)
 
@@ -123,7 +123,7 @@ class WalStorage(MemoryStorage):
         disk: WalDisk,
         identity: WalIdentity,
         rng: random.Random,
-        snapshot: Snapshot,
+        snapshot: RaftSnapshot,
         options: StorageOptions | None = None,
     ) -> "WalStorage":
         """Creates the on-disk storage of a new Raft member, with ``snapshot`` as its initial state. This call
@@ -208,7 +208,7 @@ class WalStorage(MemoryStorage):
         super().save(hard_state, entries, must_sync=must_sync)
         self._unmarked = None
 
-    def apply_snapshot(self, snapshot: Snapshot) -> None:
+    def apply_snapshot(self, snapshot: RaftSnapshot) -> None:
         self._incoming = self._unmarked = snapshot
         super().apply_snapshot(snapshot)
 
@@ -238,7 +238,7 @@ class WalStorage(MemoryStorage):
         """Makes the saved entries and hard state durable. This call blocks."""
         self._wal.flush(self.hard_state, self.last_index() + 1)
 
-    async def _write_leader_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
+    async def _write_leader_snapshot(self, snapshot: RaftSnapshot, syncer: Syncer) -> None:
         """Writes a snapshot from the leader, retrying while disk space or file descriptors are exhausted.
 
         The member can't continue without this snapshot.
@@ -261,14 +261,14 @@ class WalStorage(MemoryStorage):
 
     # ---- snapshots of this member's state machine
 
-    def set_snapshot_due_callback(self, wanted: Callable[[Snapshot], None] | None) -> None:
+    def set_snapshot_due_callback(self, wanted: Callable[[RaftSnapshot], None] | None) -> None:
         """Registers the callback that is called with a snapshot when it is time to write it with
         ``write_snapshot``. None unregisters the callback.
         """
         self._snapshot_wanted = wanted
         self._writing = False
 
-    def save_snapshot(self, snapshot: Snapshot) -> None:
+    def save_snapshot(self, snapshot: RaftSnapshot) -> None:
         super().save_snapshot(snapshot)
         if self._logged > max(self.options.snapshot_bytes, self._state_bytes):
             self._request_snapshot_write()
@@ -301,7 +301,7 @@ class WalStorage(MemoryStorage):
                 self._writing = True
                 self._snapshot_wanted(self.snapshot())
 
-    async def write_snapshot(self, snapshot: Snapshot, syncer: Syncer) -> None:
+    async def write_snapshot(self, snapshot: RaftSnapshot, syncer: Syncer) -> None:
         """Writes a snapshot in chunks, and removes the files that it makes obsolete.
 
         If disk space or file descriptors are exhausted, gives up until the next snapshot is due. Raises
@@ -340,7 +340,7 @@ class WalStorage(MemoryStorage):
         if self._data_bytes is not None:  # the data may have shrunk during the write
             self.reclaim_disk_space(self._data_bytes)
 
-    async def _write_snapshot_file(self, snapshot: Snapshot, syncer: Syncer) -> None:
+    async def _write_snapshot_file(self, snapshot: RaftSnapshot, syncer: Syncer) -> None:
         for each in tuple(self._abandoned):
             abandoned, theirs = each
             await theirs.run(partial(_abort_writers, abandoned))
@@ -391,7 +391,7 @@ def _abort_writers(writers: list[SnapshotWriter]) -> None:
         writer.abort()
 
 
-def _write_snapshot(disk: WalDisk, identity: WalIdentity, snapshot: Snapshot, piece_bytes: int) -> None:
+def _write_snapshot(disk: WalDisk, identity: WalIdentity, snapshot: RaftSnapshot, piece_bytes: int) -> None:
     writer = SnapshotWriter(disk, snapshot.index, snapshot.term)
     try:
         for framed in encode_snapshot_records(identity, codec.encode_snapshot(snapshot, piece_bytes)):
@@ -401,6 +401,6 @@ def _write_snapshot(disk: WalDisk, identity: WalIdentity, snapshot: Snapshot, pi
         writer.abort()
 
 
-def build_bootstrap_snapshot(voters: tuple[int, ...]) -> Snapshot:
+def build_bootstrap_snapshot(voters: tuple[int, ...]) -> RaftSnapshot:
     """Returns the empty snapshot that the members of a new store start from, with ``voters`` as its configuration."""
-    return Snapshot(conf=ConfState(tuple(sorted(voters))))
+    return RaftSnapshot(conf=ConfState(tuple(sorted(voters))))

@@ -12,7 +12,7 @@ _READ_WHOLE: Final = ("events", "persistentvolumes", "statefulsets.apps")
 _DUPLICATE_GROUP: Final = "events.k8s.io"
 
 
-class Endpoint(NamedTuple):
+class ServedResource(NamedTuple):
     group: str
     version: str
     plural: str
@@ -31,7 +31,7 @@ class Endpoint(NamedTuple):
 class Item(NamedTuple):
     """An object, and where it is served."""
 
-    endpoint: Endpoint
+    endpoint: ServedResource
     tree: Tree
 
     @property
@@ -99,7 +99,7 @@ async def take_inventory(whole: Upstream, only_metadata: Upstream) -> Inventory:
             found.unread_groups.add(group)
             return []
 
-    async def add_objects(endpoint: Endpoint) -> None:
+    async def add_objects(endpoint: ServedResource) -> None:
         upstream = whole if endpoint.resource in _READ_WHOLE else only_metadata
         for tree in await read(upstream, endpoint.group, endpoint.build_path(), "items"):
             item = Item(endpoint, tree)
@@ -108,8 +108,10 @@ async def take_inventory(whole: Upstream, only_metadata: Upstream) -> Inventory:
     async def add_group(group: str, versions: list[str]) -> None:
         endpoints = []
         for version in versions:
-            for each in await read(whole, group, Endpoint(group, version, "").build_path(), "resources"):
-                endpoint = Endpoint(group, version, each["name"])
+            for each in await read(
+                whole, group, ServedResource(group, version, "").build_path(), "resources"
+            ):
+                endpoint = ServedResource(group, version, each["name"])
                 if {"list", "delete"} <= set(each.get("verbs") or ()) and endpoint.resource not in seen:
                     seen.add(endpoint.resource)
                     endpoints.append(endpoint)

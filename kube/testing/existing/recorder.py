@@ -11,7 +11,7 @@ from kube.apiserver.http.messages import JSON, HandlerResponse, HttpRequest, Htt
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
 from kube.testing.existing import hazards
-from kube.testing.existing.inventory import Endpoint, Item
+from kube.testing.existing.inventory import Item, ServedResource
 from kube.testing.existing.journal import Journal
 from kube.testing.existing.upstream import Upstream, decode_object
 
@@ -143,15 +143,15 @@ class Recorder:
         return ApiError(405, "MethodNotAllowed", f"--kube-kubeconfig refuses this request: {reason}")
 
 
-def _locate(info: RequestInfo) -> tuple[Endpoint, str]:
+def _locate(info: RequestInfo) -> tuple[ServedResource, str]:
     """Returns the resource, and the path of the request without its subresource."""
-    endpoint = Endpoint(info.group, info.version, info.resource)
+    endpoint = ServedResource(info.group, info.version, info.resource)
     return endpoint, endpoint.build_path(
         "" if endpoint.resource == "namespaces" else info.namespace, info.name
     )
 
 
-def _read_item(endpoint: Endpoint, response: HttpResponse) -> Item:
+def _read_item(endpoint: ServedResource, response: HttpResponse) -> Item:
     assert isinstance(response.body, bytes)
     return Item(endpoint, decode_object(response.body))
 

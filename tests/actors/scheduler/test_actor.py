@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.scheduler.actor import Explain, SchedulerActor, WaitSynced
+from kube.actors.scheduler.actor import Explain, SchedulerActor, WaitSchedulerSynced
 from kube.actors.store_member import start_store_member_actors
 from kube.api.helpers.nodes import HOSTNAME_LABEL
 from kube.api.helpers.pods import DISRUPTION_TARGET
@@ -135,7 +135,7 @@ class World:
         """Wait until the scheduler knows all objects."""
 
         async def nothing_differs():
-            await ref.ask(WaitSynced(), timeout=TIMEOUT)  # it is answered after the earlier messages
+            await ref.ask(WaitSchedulerSynced(), timeout=TIMEOUT)  # it is answered after the earlier messages
             return not actor_differences(self.actors[-1])
 
         await self.until(nothing_differs)
@@ -292,7 +292,7 @@ async def test_the_scheduler_explains_decisions_and_exports_metrics(world):
     await world.create_node("open")
     await world.create_node("closed", unschedulable=True)
     ref = world.start()
-    await ref.ask(WaitSynced(), timeout=TIMEOUT)
+    await ref.ask(WaitSchedulerSynced(), timeout=TIMEOUT)
     web = pod("web")
     await world.client.create(
         replace(web, metadata=replace(web.metadata, annotations={"scheduler.kube-actors.dev/explain": ""}))
@@ -455,7 +455,7 @@ async def test_a_request_for_the_caches_does_not_block_their_informers(world):
         await world.client.create(pod(f"p{number}"))
     small = MailboxSpec(capacity=8)
     ref = world.system.spawn(lambda: SchedulerActor(world.transport()), name="small", mailbox=small)
-    await ref.ask(WaitSynced(), timeout=TIMEOUT)
+    await ref.ask(WaitSchedulerSynced(), timeout=TIMEOUT)
     await world.create_node("n")
     await world.bound(40)
 

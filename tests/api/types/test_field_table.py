@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from kube.api import schema
-from kube.api.schema import Field, GoType
+from kube.api.schema import GoType, SchemaField
 from scripts import generate_api_types as generator
 
 KINDS = [
@@ -87,11 +87,11 @@ def object_of(package: str, name: str, chance: random.Random, path: tuple[str, .
     }
 
 
-def emitted(field: Field) -> bool:
+def emitted(field: SchemaField) -> bool:
     return field.presence.endswith("-always") or field.presence == "pointer-or-null"
 
 
-def zero_value(field: Field) -> Any:
+def zero_value(field: SchemaField) -> Any:
     """What Go writes for the zero value of an always-emitted field (a nil slice as an empty list)."""
     kind = field.type
     if kind.wrappers:

@@ -35,7 +35,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.node_restriction import NodeRestriction
 from kube.apiserver.authentication.interface import build_node_user_info
 from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION
-from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.storage.errors import StorageKeyNotFoundError
 from kube.base.chance import SeededRandom
 from tests.apiserver.admission.test_certificates import request as build_csr
 from tests.variants import vary
@@ -70,7 +70,7 @@ def build_store(resource, objects):
         for each in objects:
             if (each.kind, each.metadata.name) == (resource.kind, name):
                 return SimpleNamespace(object=each)
-        raise KeyNotFoundError(name.encode())
+        raise StorageKeyNotFoundError(name.encode())
 
     storage = SimpleNamespace(memoized_results={}, is_cache_populated=True, get_cached_entry={}.get, get=get)
     return SimpleNamespace(

@@ -26,7 +26,7 @@ from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.client.typed import TypedClient
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import answer, serve
@@ -34,7 +34,7 @@ from tests.apiserver.webhook.servers import answer, serve
 AUTHORITY = CertificateAuthority.create(SeededRandom(2), FRONT_PROXY)
 METRICS = b"""{"kind": "PodMetricsList", "apiVersion": "metrics.k8s.io/v1beta1", "metadata": {}, "items": [
     {"metadata": {"name": "web"}, "containers": [{"name": "main", "usage": {"cpu": "250m"}}]}]}"""
-LIST = Request(
+LIST = ApiRequest(
     verb="list", resource=POD_METRICS, namespace="default", options=RequestOptions(label_selector="app=web")
 )
 
@@ -96,7 +96,7 @@ async def test_lists_are_read(extension):
 async def test_the_objects_of_a_namespace_are_deleted(extension):
     row = replace(POD_METRICS, verbs=("deletecollection",))
     deletion = DeleteOptions(propagation_policy="Background")
-    request = Request(
+    request = ApiRequest(
         verb="deletecollection", resource=row, namespace="default", options=RequestOptions(delete=deletion)
     )
     assert [each.metadata.name for each in (await extension.transport.call(request)).items] == ["web"]

@@ -16,7 +16,7 @@ from kube.apiserver.apiextensions.serving import CrdInstaller
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 from kube.client.typed import TypedClient
 
 DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
@@ -63,7 +63,7 @@ class CustomApi:
             decoded = row.objects.decode_strict(json.dumps(tree).encode(), "Strict")
             assert not decoded.problems, decoded.problems
             body = decoded.object
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=row,
             namespace="default" if row.namespaced else "",

@@ -13,7 +13,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 from tests.apiserver.apiextensions.conftest import definition
 
 RECORDS = Path(__file__).with_name("applies.tsv")
@@ -65,7 +65,7 @@ def request(api, record):
         kind, metadata = "application/apply-patch+yaml", {**body["metadata"], "name": record["name"]}
         body = {"apiVersion": row.api_version, "kind": row.kind, **body, "metadata": metadata}
         options = RequestOptions(field_manager=record["manager"], force=record["operation"] == "force")
-    return Request(
+    return ApiRequest(
         verb="patch",
         resource=row,
         namespace="default",

@@ -10,8 +10,8 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.serializer import decode
 from kube.apiserver.apiextensions import controller
-from kube.apiserver.registry.store import Store
-from kube.client.interface import Request
+from kube.apiserver.registry.store import RegistryStore
+from kube.client.interface import ApiRequest
 from tests.apiserver.apiextensions.conftest import DEFINITIONS, CustomApi, definition
 
 NAME = "widgets.example.com"
@@ -129,7 +129,7 @@ async def test_a_deleted_crd_reports_why_its_objects_cannot_be_deleted(custom, m
 
     await custom.define()
     with monkeypatch.context() as patched:
-        patched.setattr(Store, "delete_collection", refuse)
+        patched.setattr(RegistryStore, "delete_collection", refuse)
         await custom.typed.delete(CustomResourceDefinition, NAME)
         found = await custom.until(
             NAME, lambda found: conditions(found)["Terminating"] == ("True", "InstanceDeletionFailed")
@@ -183,5 +183,5 @@ async def test_a_client_with_a_stale_resource_does_not_keep_the_old_schema(custo
     versions = definition({"type": "object", "properties": {"new": {"type": "string"}}})["spec"]["versions"]
     await custom.typed.patch(type(made), made.metadata.name, {"spec": {"versions": versions}})
     await custom.until(made.metadata.name, lambda _: custom.api.table.get(*row.gvr) is not row)
-    await custom.api.client.call(Request(verb="list", resource=row, namespace="default"))
+    await custom.api.client.call(ApiRequest(verb="list", resource=row, namespace="default"))
     assert (await custom.create("w", {"new": "x"}))["new"] == "x"

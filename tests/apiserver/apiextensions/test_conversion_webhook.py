@@ -10,7 +10,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.webhook.client import WebhookClient
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 from tests.apiserver.apiextensions.conftest import CustomApi, definition
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
 
@@ -122,7 +122,7 @@ async def test_a_watch_delivers_converted_events_in_order(custom, make_sink):
     await custom.create("a", {"spec": {"size": 1}})
     row = custom.api.table.get("example.com", "v2", "widgets")
     sink = make_sink()
-    handle = await custom.api.client.watch(Request(verb="watch", resource=row, namespace="default"), sink)
+    handle = await custom.api.client.watch(ApiRequest(verb="watch", resource=row, namespace="default"), sink)
     assert [event.object.spec for event in sink.events] == [{"length": 1}]
     await custom.create("b", {"spec": {"size": 2}})
     await custom.merge("b", {"spec": {"size": 3}})
@@ -138,9 +138,9 @@ async def test_field_selectors_compare_the_converted_objects(custom, make_sink):
         await custom.create(name, {"spec": {"size": size}})
     row = custom.api.table.get("example.com", "v2", "widgets")
 
-    def request(verb: Any, **more: Any) -> Request:
+    def request(verb: Any, **more: Any) -> ApiRequest:
         options = RequestOptions(field_selector="spec.length=1", **more)
-        return Request(verb=verb, resource=row, namespace="default", options=options)
+        return ApiRequest(verb=verb, resource=row, namespace="default", options=options)
 
     pages, token = [], ""
     while not pages or token:

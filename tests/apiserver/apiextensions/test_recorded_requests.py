@@ -15,7 +15,7 @@ import pytest
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 from tests.apiserver.apiextensions.conftest import definition
 from tests.apiserver.conftest import ADMIN
 
@@ -59,7 +59,7 @@ async def send(custom, line, body, warnings):
             tree["metadata"]["resourceVersion"] = present["metadata"]["resourceVersion"]
         content = row.objects.decode_strict(encode(tree)).object
     name = "" if verb == "create" else "one"
-    request = Request(
+    request = ApiRequest(
         verb=verb, resource=row, name=name, subresource=subresource, body=content, options=options
     )
     result = await custom.api.verbs.call(request, ADMIN, warnings)

@@ -17,7 +17,7 @@ from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.interface import CREDENTIAL_ID, InvalidCredentialsError
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator, sign_legacy_token
 from kube.apiserver.authentication.public_keys import load_public_keys
-from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
+from kube.apiserver.authentication.service_account_claims import ClaimReference, TokenBinding, TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.apiserver.authentication.service_account_tokens import ServiceAccountAuthenticator
 from kube.apiserver.pki import generate_token_signing_key
@@ -34,7 +34,7 @@ OBJECTS = {
     "secrets": Secret(metadata=ObjectMeta(name="web", namespace="ns", uid="s")),
     "nodes": Node(metadata=ObjectMeta(name="n1", uid="n")),
 }
-ACCOUNT = TokenBinding(namespace="ns", serviceaccount=Reference("robot", "a"))
+ACCOUNT = TokenBinding(namespace="ns", serviceaccount=ClaimReference("robot", "a"))
 
 
 class Server:
@@ -55,7 +55,7 @@ class Server:
         return found
 
     def issue(self, audiences=API, **bound):
-        binding = TokenBinding(namespace="ns", serviceaccount=Reference("robot", "a"), **bound)
+        binding = TokenBinding(namespace="ns", serviceaccount=ClaimReference("robot", "a"), **bound)
         return self.issuer.issue(binding, audiences, self.clock.now(), 600, "id")
 
     async def refusal(self, token, audiences=API):
@@ -106,7 +106,7 @@ async def test_tokens_outlive_the_replacement_of_the_signing_key():
 
 async def test_a_pod_bound_token_authenticates_its_service_account():
     server = Server()
-    token = server.issue(pod=Reference("web", "p"), node=Reference("n1", "n"))
+    token = server.issue(pod=ClaimReference("web", "p"), node=ClaimReference("n1", "n"))
     user = (await server.tokens.authenticate_token(token, API)).user
     assert (user.username, user.uid) == ("system:serviceaccount:ns:robot", "a")
     prefix = "authentication.kubernetes.io/"
@@ -141,7 +141,7 @@ async def test_a_token_is_valid_only_for_its_audiences():
     assert found.audiences == ("vault",)
 
 
-BOUND = {"pods": {"pod": Reference("web", "p")}, "secrets": {"secret": Reference("web", "s")}, "nodes": {"node": Reference("n1", "n")}}  # fmt: skip
+BOUND = {"pods": {"pod": ClaimReference("web", "p")}, "secrets": {"secret": ClaimReference("web", "s")}, "nodes": {"node": ClaimReference("n1", "n")}}  # fmt: skip
 
 
 @pytest.mark.parametrize("plural", BOUND)
@@ -247,10 +247,10 @@ async def test_a_webhook_token_needs_its_feature_gate():
     )
 
 
-@pytest.mark.parametrize(("node", "extra"), [(Reference(), []), (Reference("n1"), ["node-name"])])
+@pytest.mark.parametrize(("node", "extra"), [(ClaimReference(), []), (ClaimReference("n1"), ["node-name"])])
 async def test_optional_claims_may_be_missing(node, extra):
     server = Server()
-    binding = replace(ACCOUNT, pod=Reference("web", "p"), node=node)
+    binding = replace(ACCOUNT, pod=ClaimReference("web", "p"), node=node)
     token = server.issuer.key.sign({"iss": "issuer", "aud": "api", "kubernetes.io": binding})
     user = (await server.tokens.authenticate_token(token, API)).user
     assert [key.partition("/")[2] for key in user.extra] == [*extra, "pod-name", "pod-uid"]
@@ -303,6 +303,6 @@ async def test_the_signature_of_a_token_is_verified_once():
 
 async def test_a_token_without_attestations_is_not_bound_to_a_webhook():
     server = Server()
-    token = server.issue(validatingwebhookconfiguration=Reference("gone", "w"))
+    token = server.issue(validatingwebhookconfiguration=ClaimReference("gone", "w"))
     user = (await server.tokens.authenticate_token(token, API)).user
     assert list(user.extra) == [CREDENTIAL_ID]

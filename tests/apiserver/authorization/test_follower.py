@@ -16,7 +16,7 @@ from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.local import LocalTransport
 from kube.base.clock import SystemClock
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 
 RBAC = "rbac.authorization.k8s.io"
 ROLE = ClusterRole(
@@ -62,7 +62,7 @@ async def write(server, verb, obj):
     row = server.table.by_api_version(obj.api_version, obj.kind)
     name = obj.metadata.name if verb == "delete" else ""
     await server.client.call(
-        Request(verb=verb, resource=row, name=name, body=None if verb == "delete" else obj)
+        ApiRequest(verb=verb, resource=row, name=name, body=None if verb == "delete" else obj)
     )
     await asyncio.sleep(0)
     await asyncio.sleep(0)

@@ -16,7 +16,7 @@ from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
 from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.storage.etcd3 import Etcd3Storage
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 from kube.store.errors import RequestTooLargeError
 
 APPLY = "application/apply-patch+yaml"
@@ -35,7 +35,7 @@ def call(server):
             body = {**body, "metadata": {"name": "a", **body.get("metadata", {})}}
             data = json.dumps(body).encode()
             body = Patch(APPLY, data) if verb == "patch" else row.objects.decode(data)
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=row,
             namespace="default",
@@ -75,7 +75,7 @@ async def test_the_deepest_body_can_be_applied(server):
     )
     enforce_body_limits(text.encode())
     for _ in range(2):
-        request = Request(
+        request = ApiRequest(
             verb="patch",
             resource=row,
             namespace="default",

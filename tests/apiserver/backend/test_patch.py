@@ -8,15 +8,15 @@ from kube.api.types.core_v1 import ConfigMap, Container, Pod, PodSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.strategy import Strategy
-from kube.client.interface import Patch, Request, RequestOptions
+from kube.apiserver.registry.strategy import RegistryStrategy
+from kube.client.interface import ApiRequest, Patch, RequestOptions
 
 JSON = "application/json-patch+json"
 MERGE = "application/merge-patch+json"
 STRATEGIC = "application/strategic-merge-patch+json"
 
 
-class Lenient(Strategy):
+class Lenient(RegistryStrategy):
     def validate(self, ctx, obj):
         return []
 
@@ -31,7 +31,7 @@ def patch(server):
     server.install("pods", make=Lenient)
 
     async def do(type_, data, *, plural="configmaps", warnings=None, **options):
-        request = Request(
+        request = ApiRequest(
             verb="patch",
             resource=server.row(plural),
             namespace="default",
@@ -50,7 +50,7 @@ async def made(server, patch):
     body = ConfigMap(
         metadata=ObjectMeta(name="a", labels={"x": "1"}, finalizers=("x/y",)), data={"k": "v", "l": "w"}
     )
-    request = Request(verb="create", resource=server.row("configmaps"), namespace="default", body=body)
+    request = ApiRequest(verb="create", resource=server.row("configmaps"), namespace="default", body=body)
     return await server.client.call(request)
 
 
@@ -58,7 +58,7 @@ async def made(server, patch):
 async def pod(server, patch):
     containers = (Container(name="c", image="1"), Container(name="d", image="1"))
     body = Pod(metadata=ObjectMeta(name="a"), spec=PodSpec(containers=containers))
-    request = Request(verb="create", resource=server.row("pods"), namespace="default", body=body)
+    request = ApiRequest(verb="create", resource=server.row("pods"), namespace="default", body=body)
     return await server.client.call(request)
 
 

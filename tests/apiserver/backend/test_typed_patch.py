@@ -15,7 +15,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import decode, encode
 from kube.apiserver.backend.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH, Patcher
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.base.chance import SeededRandom
 from kube.client.interface import Patch
@@ -82,7 +82,7 @@ def vary(value, rng, oddness):
 
 
 def find_outcome(patcher, entry):
-    ctx = Context(UserInfo(), TABLE.by_api_version("v1", "Pod"), 0.0, SeededRandom(1), features=LATEST)
+    ctx = RequestContext(UserInfo(), TABLE.by_api_version("v1", "Pod"), 0.0, SeededRandom(1), features=LATEST)
     try:
         return json.loads(encode(patcher.apply(entry, ctx))), ctx.warnings
     except ApiError as error:
@@ -122,7 +122,9 @@ def test_what_a_patch_does_not_name_is_shared_with_the_old_object():
     objects = get_handler(SAMPLES[0])
     entry = StoredObjectVersion(b"key", 1, old := objects.decode(json.dumps(SAMPLES[0]).encode()))
     patcher = Patcher(Patch(STRATEGIC_MERGE_PATCH, b'{"status":{"phase":"Failed"}}'), objects, "")
-    new = patcher.apply(entry, Context(UserInfo(), TABLE.by_api_version("v1", "Pod"), 0.0, SeededRandom(1)))
+    new = patcher.apply(
+        entry, RequestContext(UserInfo(), TABLE.by_api_version("v1", "Pod"), 0.0, SeededRandom(1))
+    )
     assert new.status.phase == "Failed"
     assert new.status.conditions is old.status.conditions
     assert new.metadata is old.metadata

@@ -13,10 +13,10 @@ from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import Attributes, AuthorizationVerdict, Decision
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.registry.rest import ObjectResult, ResourceHandlers, StatusResult
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.storage.interface import ListResult
 from kube.base.chance import SeededRandom
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 from kube.store.errors import NoLeaderError, RequestTimeoutError, TooManyRequestsError
 
 USER = UserInfo(username="jane", groups=("dev",))
@@ -89,7 +89,7 @@ async def verbs(server, judge, admission, clock):
 def call(verbs, server):
     async def do(verb, name="", *, plural="configmaps", group="", warnings=None, **more):
         namespace = more.pop("namespace", "default")
-        request = Request(
+        request = ApiRequest(
             verb=verb, resource=server.row(plural, group), namespace=namespace, name=name, **more
         )
         return await verbs.call(request, USER, [] if warnings is None else warnings)
@@ -140,7 +140,7 @@ class TestAuthorization:
 
     async def test_a_watch_is_authorized_too(self, verbs, server, judge, sink):
         judge.refused = ("watch",)
-        request = Request(verb="watch", resource=server.row("configmaps"), namespace="default")
+        request = ApiRequest(verb="watch", resource=server.row("configmaps"), namespace="default")
         assert (await refused(verbs.watch(request, USER, sink))).code == 403
 
     async def test_an_update_that_creates_needs_update_and_create_permission(self, server, call, judge):
@@ -225,7 +225,7 @@ class TestVerbs:
         assert (await call("get", "d", **where)).object.spec.replicas == 4
 
 
-class Lenient(Strategy):
+class Lenient(RegistryStrategy):
     def validate(self, ctx, obj):
         return []
 
@@ -337,7 +337,7 @@ class TestAdmission:
         self, verbs, server, plugin, own, manager
     ):
         row, options = server.row("configmaps"), RequestOptions(field_manager=own)
-        request = Request(
+        request = ApiRequest(
             verb="create", resource=row, namespace="default", body=config_map(), options=options
         )
         await verbs.call(request, USER, [], "kubectl")
@@ -376,7 +376,7 @@ class TestConnect:
                 subresources={"exec": self.Streams(), "log": self.Streams()},
             )
         )
-        request = Request(
+        request = ApiRequest(
             verb="create",
             resource=pods.resource,
             namespace="default",
@@ -432,7 +432,7 @@ class TestVersions:
         }
 
         def request(verb, version, **more):
-            return Request(verb=verb, resource=rows[version], namespace="default", **more)
+            return ApiRequest(verb=verb, resource=rows[version], namespace="default", **more)
 
         body = rows["v1"].type(metadata=ObjectMeta(name="h"))
         made = await hpa.call(request("create", "v1", body=body), USER, [])

@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.backend.verbs import MIN_WATCH_SECONDS as MIN_SECONDS
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 
 
 @pytest.fixture
@@ -17,7 +17,9 @@ def watch(server):
     server.install("configmaps")
 
     async def start(sink, **options):
-        request = Request(verb="watch", resource=server.row("configmaps"), options=RequestOptions(**options))
+        request = ApiRequest(
+            verb="watch", resource=server.row("configmaps"), options=RequestOptions(**options)
+        )
         return await server.verbs.watch(request, UserInfo(username="u"), sink)
 
     return start
@@ -28,7 +30,7 @@ def create(server):
     async def do(name):
         body = ConfigMap(metadata=ObjectMeta(name=name))
         row = server.row("configmaps")
-        await server.client.call(Request(verb="create", resource=row, namespace="default", body=body))
+        await server.client.call(ApiRequest(verb="create", resource=row, namespace="default", body=body))
 
     return do
 

@@ -20,7 +20,7 @@ from kube.apiserver.bootstrap.objects import NAMESPACES, DefaultObjectBootstrapp
 from kube.apiserver.flowcontrol import default_objects as flow_control
 from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
 from kube.apiserver.local import LocalTransport, field_manager_for_user
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 
 RBAC = "rbac.authorization.k8s.io"
@@ -67,7 +67,7 @@ async def test_default_objects_are_stored_as_if_a_client_had_created_them(server
 
 async def get(server, plural, name, group="", namespace=""):
     return await server.client.call(
-        Request(verb="get", resource=server.row(plural, group), namespace=namespace, name=name)
+        ApiRequest(verb="get", resource=server.row(plural, group), namespace=namespace, name=name)
     )
 
 
@@ -75,7 +75,7 @@ async def put(server, verb, plural, obj, group=""):
     row = server.row(plural, group)
     name = "" if verb == "create" else obj.metadata.name
     return await server.client.call(
-        Request(verb=verb, resource=row, namespace=obj.metadata.namespace, name=name, body=obj)
+        ApiRequest(verb=verb, resource=row, namespace=obj.metadata.namespace, name=name, body=obj)
     )
 
 
@@ -83,7 +83,7 @@ async def versions(server):
     found = {}
     for row in server.table.list_storage_version_resources():
         try:
-            listed = await server.client.call(Request(verb="list", resource=row))
+            listed = await server.client.call(ApiRequest(verb="list", resource=row))
         except (ApiError, LookupError):
             continue
         found |= {
@@ -135,7 +135,7 @@ def led_to(endpoints):
 
 async def slices(server):
     row = server.row("endpointslices", "discovery.k8s.io")
-    found = await server.client.call(Request(verb="list", resource=row, namespace="default"))
+    found = await server.client.call(ApiRequest(verb="list", resource=row, namespace="default"))
     return {
         each.metadata.name: (
             each.address_type,
@@ -193,8 +193,10 @@ async def test_deleted_or_reduced_default_objects_are_restored(server, bootstrap
     await everything(bootstrap)
     role = await get(server, "clusterroles", "system:kube-scheduler", RBAC)
     await put(server, "update", "clusterroles", replace(role, rules=role.rules[:1]), RBAC)
-    await server.client.call(Request(verb="delete", resource=server.row("namespaces"), name="kube-public"))
-    await server.client.call(Request(verb="delete", resource=server.row("clusterroles", RBAC), name="view"))
+    await server.client.call(ApiRequest(verb="delete", resource=server.row("namespaces"), name="kube-public"))
+    await server.client.call(
+        ApiRequest(verb="delete", resource=server.row("clusterroles", RBAC), name="view")
+    )
     await everything(bootstrap)
     assert set((await get(server, "clusterroles", "system:kube-scheduler", RBAC)).rules) == set(role.rules)
     assert (await get(server, "namespaces", "kube-public")).metadata.name == "kube-public"
@@ -254,7 +256,7 @@ async def test_what_exists_before_keeps_its_owner(server, bootstrap):
         server, "create", "namespaces", Namespace(metadata=ObjectMeta(name="default", labels={"mine": "1"}))
     )
     await bootstrap.ensure_namespaces()
-    found = await server.client.call(Request(verb="list", resource=server.row("namespaces")))
+    found = await server.client.call(ApiRequest(verb="list", resource=server.row("namespaces")))
     assert sorted(obj.metadata.name for obj in found.items) == sorted(NAMESPACES)
     assert (await get(server, "namespaces", "default")).metadata.labels["mine"] == "1"
 

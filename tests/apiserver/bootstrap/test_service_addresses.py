@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import Event, Service, ServicePort, ServiceSpec
 from kube.api.types.networking_v1 import IPAddress, ServiceCIDR, ServiceCIDRSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import MASTERS
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 from tests.apiserver.test_instance import make
 
@@ -51,7 +51,7 @@ async def reports(client):
 
 async def watch(client, kind):
     seen = Seen()
-    await client.transport.watch(Request(verb="watch", resource=client.resource(kind)), seen)
+    await client.transport.watch(ApiRequest(verb="watch", resource=client.resource(kind)), seen)
     return seen
 
 

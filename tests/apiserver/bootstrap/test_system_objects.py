@@ -19,7 +19,7 @@ from kube.apiserver.pki import CertificateAuthority
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.client.typed import TypedClient
 
 ADMIN = UserInfo(username="admin", groups=(MASTERS,))
@@ -63,7 +63,7 @@ async def test_what_is_deleted_is_back_within_ten_seconds(instance, clock, kind,
         emptied = replace(await client.get(kind, name), spec=NamespaceSpec(finalizers=()))
         row = client.resource(kind)
         await client.transport.call(
-            Request(verb="update", resource=row, name=name, subresource="finalize", body=emptied)
+            ApiRequest(verb="update", resource=row, name=name, subresource="finalize", body=emptied)
         )
     with pytest.raises(ApiError, match="not found"):
         await client.get(kind, name, namespace=namespace)

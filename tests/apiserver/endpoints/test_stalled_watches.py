@@ -9,7 +9,7 @@ from benchmarks.cluster.soak import session_of
 from kube import Cluster
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage.watchers import State
+from kube.apiserver.storage.watchers import WatcherState
 from kube.client.cache.informer import Informer
 
 WATCH = "/api/v1/namespaces/default/configmaps?watch=1"
@@ -56,7 +56,7 @@ async def test_a_watch_that_is_not_read_gets_no_more_events(stalled, is_paused, 
         others = storage.watch_count
 
         def count_live():
-            return sum(watcher.state is State.LIVE for watcher in storage._watchers._all)
+            return sum(watcher.state is WatcherState.LIVE for watcher in storage._watchers._all)
 
         async with stalled(cluster) as _reader:
             async with asyncio.timeout(10):

@@ -13,12 +13,12 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import watch as watch_module
 from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
-from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
+from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchResponse
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.concurrency.backpressure import BACKPRESSURE, Backpressure
 from kube.base.concurrency.checkpoints import get_checkpoint_scheduler
 from kube.base.metrics import Counter
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 CONFIG_MAP_ROW = build_builtin_resource_table().get("", "v1", "configmaps")
@@ -158,7 +158,7 @@ async def test_an_unavailable_resource_version_is_the_only_event_of_a_watch(api,
 
 async def test_an_in_process_watch_of_an_unavailable_version_raises_the_error(api, unavailable, sink):
     for version, error in unavailable.items():
-        request = Request(
+        request = ApiRequest(
             verb="list", resource=api.core.row("configmaps"), options=RequestOptions(resource_version=version)
         )
         with pytest.raises(ApiError) as refused:
@@ -203,13 +203,13 @@ async def test_tables_have_columns_in_the_first_event_only(api, watch):
 @pytest.fixture
 def left(monkeypatch):
     """Set when a stream has lost its client."""
-    event, lost = asyncio.Event(), WatchStream.on_connection_lost
+    event, lost = asyncio.Event(), WatchResponse.on_connection_lost
 
     def telling(stream):
         lost(stream)
         event.set()
 
-    monkeypatch.setattr(WatchStream, "on_connection_lost", telling)
+    monkeypatch.setattr(WatchResponse, "on_connection_lost", telling)
     return event
 
 
@@ -321,7 +321,7 @@ def event(name, type_="ADDED"):
 
 
 def new_stream(form=PLAIN_JSON):
-    return WatchStream(
+    return WatchResponse(
         WatchFrameEncoder(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True),
         WatchFlusher(),
         Counter(),
@@ -395,7 +395,7 @@ async def test_other_tasks_run_while_many_streams_write(monkeypatch):
     flusher = WatchFlusher()
     frames = [WatchFrameEncoder(PLAIN_JSON, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
     streams, writers = (
-        [WatchStream(each, flusher, Counter()) for each in frames],
+        [WatchResponse(each, flusher, Counter()) for each in frames],
         [Writer() for _ in range(8)],
     )
     for stream, writer in zip(streams, writers, strict=True):
@@ -442,7 +442,7 @@ async def test_a_stream_that_cannot_be_written_stops_no_other():
     flusher, broken, sound = WatchFlusher(), Writer(), Writer()
     broken.write = broken.abort = None
     for writer in (broken, sound):
-        stream = WatchStream(
+        stream = WatchResponse(
             WatchFrameEncoder(PLAIN_JSON, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
         )
         stream.on_opened(writer, writer.finish)

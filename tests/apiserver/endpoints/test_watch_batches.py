@@ -12,7 +12,7 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import expired
 from kube.apiserver.endpoints import watch
 from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
-from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
+from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchResponse
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.metrics import Counter
 from tests.apiserver.endpoints.test_watch import CONFIG_MAP_ROW, Writer, event, until
@@ -76,7 +76,7 @@ def test_streams_share_a_batch_only_if_it_is_what_each_would_send(first, second,
 async def test_one_flush_writes_about_256_kib(size, count, writes):
     sent = Counter()
     writer = Writer()
-    stream = WatchStream(encoder(), WatchFlusher(), sent)
+    stream = WatchResponse(encoder(), WatchFlusher(), sent)
     stream.on_opened(writer, writer.finish)
     stream.deliver(events_of(size, count))
     stream.flush()
@@ -91,7 +91,7 @@ async def test_a_stream_has_one_turn_in_a_round():
     flusher = WatchFlusher()
     turns = []
     flusher.schedule = turns.append
-    stream = WatchStream(encoder(), flusher, Counter())
+    stream = WatchResponse(encoder(), flusher, Counter())
     stream.on_opened(writer, writer.finish)
     stream.deliver([event("a")])
     stream.on_resumed()
@@ -101,7 +101,7 @@ async def test_a_stream_has_one_turn_in_a_round():
 async def test_each_backlog_may_reach_the_limit_before_the_watch_is_paused(monkeypatch):
     monkeypatch.setattr(watch, "MAX_BACKLOG_BYTES", 3 * event("a").estimate_memory_bytes())
     writer = Writer()
-    stream = WatchStream(encoder(), WatchFlusher(), Counter())
+    stream = WatchResponse(encoder(), WatchFlusher(), Counter())
     stream.on_opened(writer, writer.finish)
     for _ in range(2):
         writer.congested = True
@@ -114,7 +114,7 @@ async def test_each_backlog_may_reach_the_limit_before_the_watch_is_paused(monke
 
 def open_stream(flusher, sent, **options):
     writer = Writer()
-    stream = WatchStream(encoder(**options), flusher, sent)
+    stream = WatchResponse(encoder(**options), flusher, sent)
     stream.on_opened(writer, writer.finish)
     stream.flush()
     return stream, writer

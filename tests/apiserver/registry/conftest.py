@@ -12,7 +12,7 @@ from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.changes import ObjectUpdatePlan
 from kube.apiserver.backend.writes import WriteHandler
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.storage.interface import ListOptions, StoredObjectVersion
 from kube.base.chance import SeededRandom
 
@@ -20,7 +20,7 @@ from kube.base.chance import SeededRandom
 class _Transform(ObjectUpdatePlan, frozen=True):
     transform: Any
 
-    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: RequestContext) -> Any:
         return await self.transform(None if stored is None else stored.object)
 
 
@@ -47,29 +47,35 @@ class Calls:
     def __getattr__(self, name: str) -> Any:
         return getattr(self.rest, name)
 
-    async def set_defaults_and_managed_fields(self, _ctx: Context, _old: Any, new: Any) -> Any:
+    async def set_defaults_and_managed_fields(self, _ctx: RequestContext, _old: Any, new: Any) -> Any:
         return new
 
-    async def build_list_options(self, _: Context) -> ListOptions:
+    async def build_list_options(self, _: RequestContext) -> ListOptions:
         return self._listed
 
-    async def get(self, ctx: Context, name: str) -> Any:
+    async def get(self, ctx: RequestContext, name: str) -> Any:
         return await self.rest.get(replace(ctx, name=name))
 
-    async def create(self, ctx: Context, obj: Any, validate: Any = None) -> Any:
+    async def create(self, ctx: RequestContext, obj: Any, validate: Any = None) -> Any:
         return await _writes(validate).create(self, ctx, obj)
 
-    async def update(self, ctx: Context, name: str, transform: Any, validate: Any = None, **more: Any) -> Any:
+    async def update(
+        self, ctx: RequestContext, name: str, transform: Any, validate: Any = None, **more: Any
+    ) -> Any:
         """``transform`` returns the new object for the old one."""
         change = _Transform(transform, target=self, **more)
         return await _writes(validate).update(self, replace(ctx, name=name), change)
 
-    async def delete(self, ctx: Context, name: str, options: DeleteOptions, validate: Any = None) -> Any:
+    async def delete(
+        self, ctx: RequestContext, name: str, options: DeleteOptions, validate: Any = None
+    ) -> Any:
         """The answer, and whether the object is gone."""
         ctx = replace(ctx, name=name)
         return await _writes(validate)._delete_object(self.rest, ctx, options, admitted_as=ctx)
 
-    async def delete_collection(self, ctx: Context, options: DeleteOptions, listed: ListOptions) -> Any:
+    async def delete_collection(
+        self, ctx: RequestContext, options: DeleteOptions, listed: ListOptions
+    ) -> Any:
         self._listed = listed
         return await _writes().delete_collection(
             self, replace(ctx, options=replace(ctx.options, delete=options))
@@ -93,9 +99,9 @@ def calls():
 def context(server, clock):
     chance = SeededRandom(5)
 
-    def make(plural: str = "configmaps", group: str = "", **changes: Any) -> Context:
+    def make(plural: str = "configmaps", group: str = "", **changes: Any) -> RequestContext:
         row = server.row(plural, group)
-        ctx = Context(
+        ctx = RequestContext(
             user=UserInfo(username="u"), resource=row, namespace="default", now=clock.now(), chance=chance
         )
         return replace(ctx, **changes)

@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import Path, required
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.storage.interface import ListOptions
 from kube.store.errors import RequestTimeoutError, RequestTooLargeError
 from tests.apiserver.updates import updated
@@ -114,7 +114,7 @@ class TestCreate:
             await configmaps.get(ctx, "a")
 
 
-class Names(Strategy):
+class Names(RegistryStrategy):
     """Generates the names that a test has given it."""
 
     given: list[str]
@@ -266,7 +266,7 @@ class TestUpdate:
         assert (await store.get(ctx, "b")).object == result.object
 
     async def test_errors_of_the_rules_are_one_cause_for_each_field(self, server, ctx, config_map):
-        class Picky(Strategy):
+        class Picky(RegistryStrategy):
             def validate_update(self, ctx, new, old):
                 return [required(Path("data").key("x"), "say it")]
 
@@ -315,7 +315,7 @@ class TestDryRun:
         assert await configmaps.get(ctx, "a")
 
 
-class Ledger(Strategy):
+class Ledger(RegistryStrategy):
     """Takes a number for each object, and records the numbers that are returned."""
 
     def __init__(self, resource):
@@ -427,7 +427,7 @@ async def test_objects_with_a_ttl_get_a_lease_with_each_write(server, store, ctx
 
 
 async def test_an_update_may_decline_to_delete(server, ctx, config_map):
-    class Keeps(Strategy):
+    class Keeps(RegistryStrategy):
         def must_keep_even_without_finalizers(self, obj):
             return True
 

@@ -14,7 +14,7 @@ from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.storage.interface import ListOptions, Selection
 
 
@@ -44,7 +44,7 @@ def change(function):
     return transform
 
 
-class Graceful(Strategy):
+class Graceful(RegistryStrategy):
     """Deletes like pods: after 30 seconds, or as the options say."""
 
     def check_graceful_delete(self, ctx, obj, options):

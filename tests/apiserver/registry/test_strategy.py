@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from kube.api.types.apps_v1 import Deployment, DeploymentSpec, DeploymentStatus
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy, differs_outside_status
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, differs_outside_status
 
 
 def deployment(**changes) -> Deployment:
@@ -17,8 +17,8 @@ SPEC = DeploymentSpec(replicas=3)
 STATUS = DeploymentStatus(replicas=2)
 
 
-def strategy(server) -> Strategy:
-    return Strategy(server.row("deployments", "apps"))
+def strategy(server) -> RegistryStrategy:
+    return RegistryStrategy(server.row("deployments", "apps"))
 
 
 def test_users_set_no_status_and_generation_starts_at_one(server, ctx):
@@ -49,14 +49,14 @@ def test_a_metadata_change_does_not_increase_the_generation(server, ctx):
 def test_a_status_update_changes_only_some_metadata(server, ctx, plural, group, labels, annotations):
     old = deployment()
     meta = ObjectMeta(name="d", generation=3, labels={"a": "b"}, annotations={"c": "d"})
-    part = StatusStrategy(Strategy(server.row(plural, group)))
+    part = StatusStrategy(RegistryStrategy(server.row(plural, group)))
     new = part.prepare_for_update(ctx, deployment(spec=SPEC, status=STATUS, metadata=meta), old)
     assert (new.spec, new.status, new.metadata.generation) == (old.spec, STATUS, 3)
     assert (new.metadata.labels, new.metadata.annotations) == (labels, annotations)
 
 
 def test_kinds_without_status_or_generation(server, ctx):
-    plain = Strategy(server.row("configmaps"))
+    plain = RegistryStrategy(server.row("configmaps"))
     obj = ConfigMap(metadata=ObjectMeta(name="a"), data={"x": "y"})
     assert plain.prepare_for_create(ctx, obj) is obj
     assert plain.prepare_for_update(ctx, obj, ConfigMap(metadata=ObjectMeta(name="a"))) is obj
@@ -72,7 +72,7 @@ def test_metadata_is_validated_where_a_kind_has_no_rules(server, ctx):
     class Unruled(ConfigMap):
         pass
 
-    plain = Strategy(server.row("configmaps"))
+    plain = RegistryStrategy(server.row("configmaps"))
     obj = Unruled(metadata=ObjectMeta(name="a/b", namespace="default"))
     (error,) = plain.validate(ctx, obj)
     assert str(error) == "metadata.name: Invalid value: \"a/b\": may not contain '/'"

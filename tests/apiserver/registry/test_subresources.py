@@ -9,8 +9,8 @@ from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.api.types.core_v1 import Container, PodSpec, PodTemplateSpec, ReplicationController
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 from kube.apiserver.registry.subresources import ScaleRest, build_scale
 
 LABELS = {"app": "web", "tier": "front"}
@@ -19,7 +19,7 @@ TEMPLATE = PodTemplateSpec(
 )
 
 
-class Lenient(Strategy):
+class Lenient(RegistryStrategy):
     """These tests do not depend on the validation of deployments."""
 
     def validate(self, ctx, obj):
@@ -59,7 +59,7 @@ def replicas(number):
 
 class TestStatus:
     async def test_only_the_status_is_written(self, deployments, ctx, made, calls):
-        rest = calls(Store(StatusStrategy(deployments.strategy), deployments.storage))
+        rest = calls(RegistryStore(StatusStrategy(deployments.strategy), deployments.storage))
         wanted = to(lambda old: replace(old, spec=DeploymentSpec(), status=DeploymentStatus(replicas=2)))
         result = await rest.update(ctx, "d", wanted)
         assert result.object.spec == made.spec

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import ConfigMap, Pod, PodSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.storage.errors import StorageKeyNotFoundError
 from kube.apiserver.storage.interface import INITIAL_EVENTS_END, ListOptions, Selection, WatchOptions
 from kube.base.concurrency.tasks import TaskOwner
 from kube.store.errors import SlowWatcherError
@@ -188,7 +188,7 @@ class TestGet:
         assert (await cacher.get(key("a"), "0")).object == made.object
 
     async def test_get_of_a_missing_object_is_not_found(self, cacher, key):
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await cacher.get(key("a"), "0")
 
 

@@ -10,7 +10,7 @@ from kube.apimachinery.errors import ApiError, is_expired
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.serializer import decode
 from kube.apiserver.storage.continue_token import ContinueExpiredError
-from kube.apiserver.storage.errors import KeyExistsError, KeyNotFoundError, PreconditionError
+from kube.apiserver.storage.errors import KeyExistsError, PreconditionError, StorageKeyNotFoundError
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.interface import ListOptions, Selection
 from kube.apiserver.storage.lease_manager import LeaseManager
@@ -68,7 +68,7 @@ class TestGet:
         assert (await etcd3.get(key("a"))).object == made.object
 
     async def test_get_of_a_missing_object_is_not_found(self, etcd3, key):
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await etcd3.get(key("a"))
 
     async def test_an_object_defaulted_on_read_is_encoded_again(self, store, clock):
@@ -130,7 +130,7 @@ class TestGuaranteedUpdate:
             assert entry is None
             return config_map("a")
 
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await updated(etcd3, key("a"), change)
         entry = await updated(etcd3, key("a"), change, may_create=True)
         assert (await etcd3.get(key("a"))).revision == entry.revision
@@ -233,9 +233,9 @@ class TestDelete:
         await fill("a")
         gone = await etcd3.delete(key("a"))
         assert gone.object.metadata.resource_version == str(await store.current_revision())
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await etcd3.get(key("a"))
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await etcd3.delete(key("a"))
 
     async def test_preconditions_are_not_checked_against_a_stale_cached_state(self, etcd3, key, fill):
@@ -247,7 +247,7 @@ class TestDelete:
         live = await updated(etcd3, key("a"), change)
         etcd3.peek = lambda _: stale
         await etcd3.delete(key("a"), preconditions=Preconditions(resource_version=str(live.revision)))
-        with pytest.raises(KeyNotFoundError):
+        with pytest.raises(StorageKeyNotFoundError):
             await etcd3.get(key("a"))
 
     async def test_delete_checks_its_preconditions(self, etcd3, key, fill):

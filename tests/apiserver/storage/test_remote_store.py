@@ -11,7 +11,7 @@ from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.storage.errors import (
     CorruptObjectError,
     KeyExistsError,
-    KeyNotFoundError,
+    StorageKeyNotFoundError,
     WriteConflictError,
 )
 from kube.apiserver.storage.interface import update_with_retry
@@ -73,7 +73,7 @@ async def test_a_stale_cache_does_not_change_the_result(etcd3, cached, value, ha
 
 async def test_an_object_that_exists_only_in_the_cache_is_not_found(etcd3, cached):
     await etcd3.delete(cached.key)
-    with pytest.raises(KeyNotFoundError):
+    with pytest.raises(StorageKeyNotFoundError):
         await update_with_retry(etcd3.begin_update(cached.key), with_data())
     with pytest.raises(WriteConflictError):
         await etcd3.begin_update(cached.key).delete()

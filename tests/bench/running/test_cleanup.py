@@ -6,7 +6,7 @@ import pytest
 
 from kube.bench import BenchmarkError
 from kube.bench.http.target import RUN_LABEL
-from kube.bench.running.cleanup import REMOVAL_SECONDS, Cleanup
+from kube.bench.running.cleanup import REMOVAL_SECONDS, RunCleanup
 from kube.bench.running.leftovers import describe_leftovers
 from tests.bench.manifests import obj, pod
 
@@ -16,7 +16,7 @@ STUCK = obj("Secret", metadata=OURS | {"finalizers": ["a/b"]})
 
 
 def clean_secrets(fake, progress=str):
-    with Cleanup(fake.target(is_guest=True), progress) as cleanup:
+    with RunCleanup(fake.target(is_guest=True), progress) as cleanup:
         cleanup.collections.add("/api/v1/namespaces/default/secrets")
 
 
@@ -40,7 +40,7 @@ def test_a_namespace_is_deleted_only_if_the_run_has_created_it(fake, is_taken):
     if is_taken:
         fake.put(obj("Namespace", "default"))
         fake.respond("POST", 409)
-    with Cleanup(fake.target()) as cleanup, suppress(BenchmarkError):
+    with RunCleanup(fake.target()) as cleanup, suppress(BenchmarkError):
         cleanup.create_namespace({})
     assert (("namespaces", "", "default") in fake.objects) == is_taken
 
@@ -77,7 +77,7 @@ def test_the_cleanup_gives_up_without_progress_and_a_failed_list_is_none(fake, c
 
 def test_the_cleanup_gives_up_on_a_server_that_keeps_failing(fake, capsys):
     fake.respond("GET", 503)
-    with pytest.raises(BenchmarkError, match=r"no progress.* 503"), Cleanup(fake.target()) as cleanup:
+    with pytest.raises(BenchmarkError, match=r"no progress.* 503"), RunCleanup(fake.target()) as cleanup:
         cleanup.create_namespace({})
     assert capsys.readouterr().err.endswith("with: kubectl delete namespace default\n")
 

@@ -6,12 +6,12 @@ from functools import partial
 import msgspec
 
 from kube.bench.http.load import Generator
-from kube.bench.http.streams import Pool
+from kube.bench.http.streams import CallPool
 from kube.bench.http.target import RUN_LABEL
 from kube.bench.inputs.sources import COPY_LABEL
 from kube.bench.running.neighbors import Neighbors
 from kube.bench.running.owners import OwnerResolver
-from kube.bench.running.pods import Metadata
+from kube.bench.running.pods import ObservedPodMetadata
 from kube.bench.running.runner import Run
 from tests.bench.fake_server import FakeServer
 from tests.bench.manifests import obj, plan_of, pod
@@ -53,7 +53,7 @@ def test_owners_are_read_in_order_as_soon_as_a_connection_is_free(rng, monkeypat
 
     fake, free_at, found, expected = FakeServer(monkeypatch), [0] * rng.randint(1, 3), {}, {}
     with Generator() as generator:
-        pool = Pool(generator, fake.endpoint, len(free_at))
+        pool = CallPool(generator, fake.endpoint, len(free_at))
         resolver = OwnerResolver(pool, prepare(fake, plan_of(SECRET), has_namespace=True))
         began = fake.now
         for name in "abcdefgh":
@@ -61,7 +61,7 @@ def test_owners_are_read_in_order_as_soon_as_a_connection_is_free(rng, monkeypat
             fake.put(obj("ReplicaSet", name, {"labels": {RUN_LABEL: "default", COPY_LABEL: copy}}))
             fake.delay(f"replicasets/{name}", seconds)
             metadata = {"name": name, "namespace": "default", **owned_by("ReplicaSet", name)}
-            resolver.resolve(msgspec.convert(metadata, Metadata), partial(record, name))
+            resolver.resolve(msgspec.convert(metadata, ObservedPodMetadata), partial(record, name))
             expected[name] = copy, free_at[0] + seconds
             heapq.heapreplace(free_at, free_at[0] + seconds)
         while pool.calls:

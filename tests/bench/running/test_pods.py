@@ -5,7 +5,7 @@ import pytest
 
 from kube.bench import BenchmarkError
 from kube.bench.rows import Measurement
-from kube.bench.running.operations import Operation
+from kube.bench.running.operations import CopyOperation
 from kube.bench.running.pods import PHASES, Pod, PodTracker
 
 DELETED = {"deletionTimestamp": "now"}
@@ -18,7 +18,7 @@ def pod(name="a", metadata=None, **status):
 
 def start(tracker, verb):
     measurement = Measurement()
-    tracker.start_operation(Operation(verb, 0, 0, measurement, print))
+    tracker.start_operation(CopyOperation(verb, 0, 0, measurement, print))
     return measurement
 
 

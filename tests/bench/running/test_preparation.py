@@ -10,7 +10,7 @@ from kube.bench import BenchmarkError
 from kube.bench.definition import Step
 from kube.bench.inputs.plan import Plan
 from kube.bench.inputs.sources import COPY, RUN
-from kube.bench.running.cleanup import Cleanup
+from kube.bench.running.cleanup import RunCleanup
 from kube.bench.running.discovery import Discovery
 from kube.bench.running.preparation import Preparation
 from tests.bench.manifests import (
@@ -34,7 +34,7 @@ ESTABLISHED = {"status": {"conditions": [{"type": "Established", "status": "True
 
 def prepare(fake, plan, cleanup=None, **options):
     target = fake.target(plan.namespace)
-    return Preparation(plan, target, Discovery(plan, target), cleanup or Cleanup(target), **options)
+    return Preparation(plan, target, Discovery(plan, target), cleanup or RunCleanup(target), **options)
 
 
 def list_created(fake):
@@ -100,7 +100,7 @@ def test_only_a_lack_of_rights_leads_to_the_advice_to_give_a_namespace(fake, sta
     ],
 )
 def test_only_the_kinds_that_the_run_can_leave_behind_are_searched(fake, objects, options, plurals):
-    cleanup = Cleanup(fake.target())
+    cleanup = RunCleanup(fake.target())
     prepare(fake, plan_of(objects, **options), cleanup)
     assert [each.rpartition("/")[2] for each in sorted(cleanup.collections)] == plurals.split()
     assert fake.lines("limit=1") == [f"GET {each}?limit=1" for each in sorted(cleanup.collections)]

@@ -7,7 +7,7 @@ import pytest
 
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.cel.costs import estimate_expression_cost
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.schema.names import escape_property_name
 from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.types import Type
@@ -93,4 +93,4 @@ def test_estimates_depend_on_the_schema(source: str, cost: tuple[int, int]) -> N
         {"type": "object", "properties": {"a": array_of("string"), "b": short, "c": {"type": "integer"}}}
     )
     assert declared is not None
-    assert estimate_expression_cost(Environment({"self": declared}).compile(source).tree, declared) == cost
+    assert estimate_expression_cost(CelEnvironment({"self": declared}).compile(source).tree, declared) == cost

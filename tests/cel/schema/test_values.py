@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.cel.environment import Environment
+from kube.cel.environment import CelEnvironment
 from kube.cel.errors import EvaluationError
 from tests.cel.schema.test_types import TEXT, type_of
 
@@ -19,7 +19,7 @@ VALUE = {"set": ["a", "b"], "map": [{"k": "a", "v": "1"}, {"k": "b", "v": "2"}],
 
 def evaluate(source):
     declared = type_of({"type": "object", "properties": FIELDS})
-    return Environment({"self": declared}).compile(source).evaluate({"self": VALUE})[0]
+    return CelEnvironment({"self": declared}).compile(source).evaluate({"self": VALUE})[0]
 
 
 @pytest.mark.parametrize(

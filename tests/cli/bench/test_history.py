@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from kube.bench.reporting import compare
-from kube.bench.reporting.results import Check, Result, Row
+from kube.bench.reporting.results import Check, Row, RunResult
 from kube.cli.bench import command, turns
 from kube.cli.bench.history import check_folder, save_run
 from tests.cli.bench.test_command import EXAMPLE, LINUX, QUIET, kubeconfig_of, operator_arguments, saved
@@ -39,7 +39,7 @@ def measured(monkeypatch):
         calls.append(arguments)
         if arguments[-1:] == ["./crashes"] and len(calls) > 4:
             sys.exit(1)
-        return Result(benchmark=name, rows=[Row("x", "ms", [float(len(calls))])])
+        return RunResult(benchmark=name, rows=[Row("x", "ms", [float(len(calls))])])
 
     monkeypatch.setattr(command, "measure", measure)
     return calls
@@ -161,7 +161,7 @@ def test_the_exit_status_is_the_verdict_if_that_is_asked_for(rows, fields, statu
 
 
 def test_a_request_that_a_run_did_not_make_counts_as_zero():
-    without = Result(benchmark="b", rows=[Row("all", "per object", [1.0])])
+    without = RunResult(benchmark="b", rows=[Row("all", "per object", [1.0])])
     with_it = msgspec.structs.replace(without, rows=[*without.rows, Row("patch", "per object", [1.0])])
     changes = compare.compare_rows(compare.merged([without] * 5), compare.merged([with_it] * 4 + [without]))
     assert (changes[1].before.samples, changes[1].after.samples) == ([0] * 5, [1, 1, 1, 1, 0])
@@ -184,7 +184,7 @@ def test_turns_are_repeated_while_that_can_give_a_verdict(after, busy, count, ve
             break
         done.append(
             tuple(
-                Result(benchmark="b", rows=[Row("x", "ms", [each])], machine={"busy": share})
+                RunResult(benchmark="b", rows=[Row("x", "ms", [each])], machine={"busy": share})
                 for each in (old, new)
             )
         )
@@ -269,7 +269,7 @@ def test_a_group_has_one_report(measured):
     ],
 )
 def test_the_result_decides_the_exit_status_and_the_files(fields, status, suffixes, monkeypatch, capsys):
-    monkeypatch.setattr(command, "measure", lambda *_: Result(**{"benchmark": "run", "rows": []} | fields))
+    monkeypatch.setattr(command, "measure", lambda *_: RunResult(**{"benchmark": "run", "rows": []} | fields))
     assert exit_status("run", "w") == status
     assert sorted(each.suffix for each in RESULTS.glob("run.*")) == suffixes.split()
     assert "median" not in capsys.readouterr().out
@@ -277,7 +277,7 @@ def test_the_result_decides_the_exit_status_and_the_files(fields, status, suffix
 
 @pytest.mark.parametrize(
     ("measure", "status"),
-    [(lambda *_: sys.exit(7), 7), (lambda *_: Result(benchmark="b", rows=[], invalid=["why"]), 3)],
+    [(lambda *_: sys.exit(7), 7), (lambda *_: RunResult(benchmark="b", rows=[], invalid=["why"]), 3)],
 )
 def test_a_failed_or_invalid_turn_is_the_last(measure, status, monkeypatch, capsys):
     monkeypatch.setattr(command, "measure", measure)

@@ -9,7 +9,7 @@ import pytest
 
 from kube.bench.inputs.plan import Plan
 from kube.bench.reporting import compare, page
-from kube.bench.reporting.results import Check, Result, Row, Sweep, Threshold, as_csv
+from kube.bench.reporting.results import Check, Row, RunResult, Sweep, Threshold, as_csv
 from kube.cli.bench import command, turns
 from kube.cli.bench.sweep import join_results
 from tests.cli.bench.test_command import QUIET, in_a_folder_of_its_own, options, saved  # noqa: F401  # a fixture
@@ -24,7 +24,7 @@ def values(monkeypatch):
     def measure(_python, _name, arguments):
         calls.append(int(arguments[0].partition("=")[2]))
         rows = [Row("a: throughput", "1/s", [10.0 * calls[-1]])]
-        return Result(
+        return RunResult(
             benchmark="run/w", rows=rows, steps={"a": "1"}, invalid=["overloaded"] if calls[-1] == 999 else []
         )
 
@@ -81,7 +81,7 @@ def test_a_wrong_value_is_refused_before_the_first_run(values, sweep, message, c
 
 def test_a_check_that_all_values_share_is_listed_once():
     sweep, check = Sweep("members", ["1", "3"]), Check("holds", "each write was kept")
-    results = {label: Result(benchmark="b", rows=[], checks=[check]) for label in sweep.labels}
+    results = {label: RunResult(benchmark="b", rows=[], checks=[check]) for label in sweep.labels}
     assert join_results(sweep, results).checks == [check]
 
 
@@ -92,7 +92,7 @@ def test_watchers_replace_those_of_the_file_or_go_to_every_step(name, watchers):
 
 @pytest.mark.parametrize("name", ["=1+1", "+a", "-a", "@a", '\t=a,"b"'])
 def test_a_name_is_no_formula_in_a_spreadsheet(name):
-    _, line = csv.reader(as_csv([Result(benchmark="b", rows=[Row(name, "ms", [-1.0])])]).splitlines())
+    _, line = csv.reader(as_csv([RunResult(benchmark="b", rows=[Row(name, "ms", [-1.0])])]).splitlines())
     assert line[1:4] == [f"'{name}", "ms", "-1.0"]
 
 
@@ -100,7 +100,7 @@ def test_the_plot_shows_the_longest_watch_lag_of_a_step_with_faults():
     names = ["b: write pause", *(f"{step}: watch lag {column}" for step in "ab" for column in ("p50", "max"))]
     rows = [Row(f"{name}, members=1", "ms", [1.0]) for name in names]
     plot = page.plot(
-        Result(benchmark="b", rows=rows, steps={"a": "", "b": ""}, sweep=Sweep("members", ["1", "3"]))
+        RunResult(benchmark="b", rows=rows, steps={"a": "", "b": ""}, sweep=Sweep("members", ["1", "3"]))
     )
     assert [name for name in names if name in plot] == [
         "b: write pause",
@@ -110,7 +110,7 @@ def test_the_plot_shows_the_longest_watch_lag_of_a_step_with_faults():
 
 
 def test_a_misspelled_threshold_names_the_row_that_was_measured():
-    result = Result(
+    result = RunResult(
         benchmark="b",
         rows=[Row("requests: patch pods", "", [1.0])],
         thresholds=[Threshold("requests: patch pod", 2, False)],
@@ -120,8 +120,8 @@ def test_a_misspelled_threshold_names_the_row_that_was_measured():
 
 def test_a_row_that_is_alone_gets_no_bar():
     rows = [Row("a", "MB", [1.0]), Row("b", "ms", [1.0]), Row("c", "ms", [1.0])]
-    assert page.page("b", [Result(benchmark="b", rows=rows)]).count('class="bar"') == 2
-    assert page.plot(Result(benchmark="b", rows=rows[:2])) == ""
+    assert page.page("b", [RunResult(benchmark="b", rows=rows)]).count('class="bar"') == 2
+    assert page.plot(RunResult(benchmark="b", rows=rows[:2])) == ""
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_a_workload_without_faults_has_the_digest_of_stored_results():
 
 def test_one_turn_that_lost_a_write_fails_the_whole_even_if_the_machine_was_busy():
     good, bad = (
-        Result(
+        RunResult(
             benchmark="b",
             rows=[Row("x", "ms", [1.0])],
             machine={"busy": busy},

@@ -8,7 +8,7 @@ import pytest
 
 from kube.bench.harness import Parser
 from kube.bench.reporting import compare
-from kube.bench.reporting.results import Result, Row
+from kube.bench.reporting.results import Row, RunResult
 from kube.cli.bench import command, run, sides, turns
 from tests.bench.manifests import deployment, save
 from tests.cli.bench.test_command import in_a_folder_of_its_own, saved  # noqa: F401  # a fixture
@@ -27,7 +27,7 @@ def alternate(rng, slowdown, busy):
         times = [speed * rng.lognormvariate(3, 0.2) for _ in range(12)]
         times[0] += delay
         rows = [Row(str(number), "ms", [each]) for number, each in enumerate(times)]
-        return Result(benchmark="b", rows=rows, settings={"file": file}, machine={"busy": busy})
+        return RunResult(benchmark="b", rows=rows, settings={"file": file}, machine={"busy": busy})
 
     done = []
     while turns.needs_another_turn(done):
@@ -55,7 +55,7 @@ def test_a_small_change_on_a_busy_machine_has_no_verdict():
 def build_turns(pairs, busy):
     def measure(file, time):
         rows = [Row("a", "ms", [time])]
-        return Result(benchmark="b", rows=rows, settings={"file": file}, machine={"busy": busy})
+        return RunResult(benchmark="b", rows=rows, settings={"file": file}, machine={"busy": busy})
 
     return [(measure("a", before), measure("b", after)) for before, after in pairs]
 
@@ -117,7 +117,7 @@ def test_a_mistake_in_the_second_file_is_reported_before_the_first_turn(capsys):
 
 def test_separate_runs_of_two_workloads_name_the_command_that_alternates_them():
     before, after = (
-        Result(benchmark="run/a", rows=[Row("a", "ms", [each] * 3)], settings={"workload": each})
+        RunResult(benchmark="run/a", rows=[Row("a", "ms", [each] * 3)], settings={"workload": each})
         for each in (1, 2)
     )
     assert compare.compare(before, after).notes[-1].endswith("kube bench run BEFORE.yaml AFTER.yaml")

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from kube.bench.reporting import busy, compare
-from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Result, Row
+from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Row, RunResult
 from kube.bench.reporting.significance import t_tail
 from kube.cli.bench import turns
 from tests.cli.bench.test_command import LINUX, QUIET
@@ -21,7 +21,7 @@ def noisy_run(rng, slowdown=1.0):
         Row(str(number), "ms", [mean * rng.gauss(1, 0.05) for _ in range(5)])
         for number, mean in enumerate(means)
     ]
-    return Result(benchmark="b", rows=rows)
+    return RunResult(benchmark="b", rows=rows)
 
 
 def alternate(rng, slowdown=1.0):
@@ -58,7 +58,7 @@ def test_alternating_runs_find_a_slowdown_of_a_fifth_in_nine_of_ten():
 
 
 def scaled(factor, **fields):
-    return Result(
+    return RunResult(
         benchmark="b", rows=[Row("processor time", "s", [factor * each for each in QUIET], **fields)]
     )
 

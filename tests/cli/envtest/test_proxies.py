@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
+from kube.apiserver.authentication.service_account_claims import ClaimReference, TokenBinding, TokenIssuer
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
@@ -74,7 +74,9 @@ def test_only_an_allowed_proxy_can_name_users(plane: Plane) -> None:
 
 def test_tokens_of_a_second_issuer_are_accepted(plane: Plane) -> None:
     made = plane.call("POST", "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "robot"}})
-    binding = TokenBinding(namespace="default", serviceaccount=Reference("robot", made["metadata"]["uid"]))
+    binding = TokenBinding(
+        namespace="default", serviceaccount=ClaimReference("robot", made["metadata"]["uid"])
+    )
     key = SigningKey((plane.folder / "sa-signer.key").read_bytes())
     for issuer, status in (("https://old", 201), ("https://unknown", 401)):
         token = TokenIssuer(key, issuer).issue(binding, ("https://old",), time.time(), 3600, "id")

@@ -12,9 +12,9 @@ from kube.cli.main import kube
 from kube.scheduler.explain import Explanation, NodeExplanation
 from kube.scheduler.framework.status import SUCCESS, unschedulable
 from kube.testing import KubeServer
-from kube.why.answer import Answer, PodAnswer
+from kube.why.answer import PodAnswer, WhyAnswer
 from kube.why.decision import SchedulingDecision
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 from kube.why.text import format_answer
 from tests.cri.programs.workloads import build_pod
 from tests.platforms.home import set_home
@@ -78,8 +78,8 @@ def test_the_answer_fits_on_one_screen_for_5000_nodes() -> None:
     ]
     best = tuple(node.name for node in fitting)
     made = SchedulingDecision(Explanation((*fitting, *nodes), best, weights), "node-7", "12")
-    noisy = Finding("Error", "It \x1b[31mfailed " * 9, "Do this.", ("\x07" + "log " * 99,) * 5)
-    answer = Answer(PodAnswer("web", "default", "Error", "0/1", "3", "5m", "node-7", (noisy,), made))
+    noisy = WhyFinding("Error", "It \x1b[31mfailed " * 9, "Do this.", ("\x07" + "log " * 99,) * 5)
+    answer = WhyAnswer(PodAnswer("web", "default", "Error", "0/1", "3", "5m", "node-7", (noisy,), made))
     text = list(format_answer(answer, 100))
     assert len(text) <= 40
     assert max(map(len, text)) <= 100
@@ -104,7 +104,7 @@ def test_another_node_can_be_compared(node: str, line: str) -> None:
     pod = PodAnswer(
         "web", "default", "Running", "1/1", "0", "5m", "a", (), SchedulingDecision(explained, "a", "12")
     )
-    assert line in [" ".join(each.split()) for each in format_answer(Answer(pod), 100, node)]
+    assert line in [" ".join(each.split()) for each in format_answer(WhyAnswer(pod), 100, node)]
 
 
 def test_a_node_that_does_not_fit_is_not_compared() -> None:
@@ -113,7 +113,7 @@ def test_a_node_that_does_not_fit_is_not_compared() -> None:
     nodes = (NodeExplanation("a", SUCCESS, {"A": 5}, 5, {"A": 0}), NodeExplanation("b", lacking))
     made = SchedulingDecision(Explanation(nodes, ("a",), {"A": 1}), "b", "12")
     text = "\n".join(
-        format_answer(Answer(PodAnswer("web", "default", "Running", "1/1", "0", "5m", "b", (), made)), 100)
+        format_answer(WhyAnswer(PodAnswer("web", "default", "Running", "1/1", "0", "5m", "b", (), made)), 100)
     )
     assert "Why b: in the known cluster state, the pod does not fit there." in text
     assert "b did not fit: Insufficient cpu" in text

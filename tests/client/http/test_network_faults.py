@@ -195,7 +195,7 @@ async def use_short_client(gateway, path):
             ("POST", WRITE, (), json.dumps(config_map("short")).encode()) if path == WRITE else ("GET", READ)
         )
         connection = kubeconfig.load(gateway.path).checked_connection()
-        with blocking_client.BlockingClient(connection) as client, suppress(ApiError):
+        with blocking_client.ShortCommandClient(connection) as client, suppress(ApiError):
             return client.send(*request)[0] < 300
         return False
 

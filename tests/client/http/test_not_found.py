@@ -12,7 +12,7 @@ from kube import ApiError, Client, Cluster, Informer, Kubeconfig, NotFoundError
 from kube.api.resources.extension import POD_METRICS
 from kube.base.wire import pem
 from kube.client.http.codec import decode_response
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 
 CRD = """
 apiVersion: apiextensions.k8s.io/v1
@@ -110,4 +110,4 @@ async def test_an_informer_keeps_its_objects_while_a_gateway_answers_404():
 @pytest.mark.parametrize("verb", ["list", "get", "delete"])
 def test_a_gateways_empty_success_is_no_answer(verb):
     with pytest.raises(ApiError, match="is not a Kubernetes object"):
-        decode_response(Request(verb=verb, resource=POD_METRICS), b'{"status": "ok"}')
+        decode_response(ApiRequest(verb=verb, resource=POD_METRICS), b'{"status": "ok"}')

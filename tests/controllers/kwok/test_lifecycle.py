@@ -8,7 +8,7 @@ import pytest
 
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.chance import SeededRandom
-from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
+from kube.controllers.kwok.expressions import CelEvaluator, StageExpressionError, evaluate_jq
 from kube.controllers.kwok.lifecycle import (
     ObjectWithExpressionResults,
     StageLifecycle,
@@ -142,5 +142,5 @@ def test_patches_and_finalizers():
     ],
 )
 def test_an_invalid_expression_is_refused(selector):
-    with pytest.raises(ExpressionError):
+    with pytest.raises(StageExpressionError):
         StageLifecycle([stage(selector)], CONDITIONS)

@@ -6,9 +6,9 @@ pytest.importorskip("grpc")
 
 from kube.cri.containerd.client import CRICallError
 from kube.cri.containerd.events import RELIST_SECONDS, ContainerEvents
-from kube.cri.containerd.fields import Container
+from kube.cri.containerd.fields import ListedContainer
 from kube.cri.containerd.messages import encode, encode_positional_protobuf_message
-from kube.cri.interface import ContainerEvent, ContainerState, EventType
+from kube.cri.interface import ContainerEvent, ContainerEventType, ContainerState
 from tests.clock import FakeClock
 from tests.store.waiting import until
 
@@ -21,11 +21,13 @@ class Client:
 
     async def call(self, _):
         return encode_positional_protobuf_message(
-            [Container(each, ContainerState.RUNNING, 1.0, {}) for each in self.containers]
+            [ListedContainer(each, ContainerState.RUNNING, 1.0, {}) for each in self.containers]
         )
 
     async def stream(self, _):
-        for type_ in (EventType.STOPPED, EventType.DELETED) if "old" in self.containers else ():
+        for type_ in (
+            (ContainerEventType.STOPPED, ContainerEventType.DELETED) if "old" in self.containers else ()
+        ):
             yield encode(ContainerEvent(type_, "old", "", 1.0))
         self.containers = ["new"]
         raise CRICallError("Unavailable", "the runtime has ended")
@@ -40,8 +42,8 @@ async def test_a_list_shows_what_the_stream_has_missed():
     await until(lambda: len(seen) > 3)
     await events.aclose()
     assert seen == [
-        ("old", EventType.STARTED),
-        ("old", EventType.STOPPED),
-        ("old", EventType.DELETED),
-        ("new", EventType.STARTED),
+        ("old", ContainerEventType.STARTED),
+        ("old", ContainerEventType.STOPPED),
+        ("old", ContainerEventType.DELETED),
+        ("new", ContainerEventType.STARTED),
     ]

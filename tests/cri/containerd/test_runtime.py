@@ -9,11 +9,11 @@ from kube.base.process.pids import descendants, kill_all
 from kube.cri.interface import (
     AuthConfig,
     ContainerConfig,
+    ContainerEventType,
     ContainerState,
-    EventType,
     ExecTimeoutError,
     ImageSpec,
-    NotFoundError,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -68,7 +68,7 @@ async def test_a_pod_is_started_stopped_and_removed(pod):
     await runtime.remove_pod_sandbox(pod.sandbox)
     assert (await pod.status()).sandbox is None
 
-    await until(lambda: events and events[-1].type is EventType.DELETED)
+    await until(lambda: events and events[-1].type is ContainerEventType.DELETED)
     assert {event.pod_uid for event in events} == {"uid-1"}
 
 
@@ -129,7 +129,7 @@ async def test_a_restart_of_containerd_leaves_containers_alone(pod):
     assert (await pod.status()).find_container_status("main").state is ContainerState.RUNNING
     await pod.runtime.stop_container(container, 0)
 
-    await until(lambda: events and events[-1].type is EventType.STOPPED)
+    await until(lambda: events and events[-1].type is ContainerEventType.STOPPED)
 
 
 async def test_a_node_that_starts_again_waits_until_containerd_has_recovered(pod, tmp_path):
@@ -160,7 +160,7 @@ async def test_a_node_that_starts_again_waits_until_containerd_has_recovered(pod
 async def test_failures_have_the_runtimes_messages(pod):
     with pytest.raises(RuntimeServiceError, match=r"OCI runtime create failed: .*nope"):
         await pod.run(command=("/nope",))
-    with pytest.raises(NotFoundError, match="rpc error: code = NotFound desc = "):
+    with pytest.raises(RuntimeNotFoundError, match="rpc error: code = NotFound desc = "):
         await pod.runtime.exec_sync("missing", ["true"], 1)
     await pod.runtime.stop_container("missing", 1)
     await pod.runtime.remove_container("missing")
@@ -199,7 +199,7 @@ async def test_images_come_from_a_registry_with_credentials(node, tmp_path):
     with pytest.raises(RuntimeServiceError, match=r"^failed to pull and unpack image .*: 401 Unauthorized$"):
         await images.pull_image(ImageSpec(target))
     with pytest.raises(
-        NotFoundError, match=r"^rpc error: code = NotFound desc = failed to pull and unpack image"
+        RuntimeNotFoundError, match=r"^rpc error: code = NotFound desc = failed to pull and unpack image"
     ):
         await images.pull_image(ImageSpec("127.0.0.1:5000/team/app:2"), AuthConfig("kube", "secret"))
     image = await images.pull_image(ImageSpec(target), AuthConfig("kube", "secret"))

@@ -9,7 +9,7 @@ import pytest
 from kube.api.types.core_v1 import Secret
 from kube.cri.images.keyring import credentials_from_secrets
 from kube.cri.images.store import ImageStore
-from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
+from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeNotFoundError, RuntimeServiceError
 from tests.cri.images.building import Built, digest, entry, folder, layer, push, push_index
 from tests.platforms import needs
 from tests.store.servers import free_port
@@ -160,7 +160,7 @@ async def test_layers_stay_as_long_as_an_image_or_container_needs_them(front, st
     assert base.exists()
     await store.remove_image(ImageSpec(f"{front.address}/app:2"))
     assert not base.exists()
-    with pytest.raises(NotFoundError):
+    with pytest.raises(RuntimeNotFoundError):
         await store.acquire_rootfs(first.id)
 
 

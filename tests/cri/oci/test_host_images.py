@@ -245,7 +245,7 @@ async def test_a_node_refreshes_files_in_one_process_if_it_has_host_images(
         monkeypatch.setattr(containers, name, Mock())
     machine = Mock(spawn=AsyncMock(return_value=Mock(wait=AsyncMock())))
     unused = dict.fromkeys(("images", "shared", "clock", "new_id", "on_exit"))
-    manager = containers.ContainerManager(
+    manager = containers.OciContainerManager(
         machine, {"": None}, sandboxes={"pod": Mock(handler="")}, folder=tmp_path, **unused
     )
     async with aclosing(manager):

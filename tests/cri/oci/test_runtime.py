@@ -12,11 +12,11 @@ if sys.platform != "linux":
     pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube.cri.interface import (
+    ContainerEventType,
     ContainerState,
-    EventType,
     ExecTimeoutError,
     Mount,
-    NotFoundError,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -65,7 +65,7 @@ async def test_the_exit_code_the_log_and_an_event_tell_how_a_container_has_ended
     lines = sorted(line.split(" ", 1)[1] for line in rig.log(container).splitlines())
     assert lines == ["stderr F err", "stdout F out", "stdout P part"]
     assert [(event.type, event.container_id, event.pod_uid) for event in rig.events] == [
-        (EventType.STOPPED, container, "u")
+        (ContainerEventType.STOPPED, container, "u")
     ]
     assert (await rig.ended(await rig.container(sandbox, "true"))).reason == "Completed"
 
@@ -169,7 +169,7 @@ async def test_exec_runs_commands_in_a_container(rig):
     assert "sleep 50" not in await rig.run(container, "ps")
     with pytest.raises(RuntimeServiceError, match="absent"):
         await rig.runtime.exec_sync(container, ("absent",), 20)
-    with pytest.raises(NotFoundError):
+    with pytest.raises(RuntimeNotFoundError):
         await rig.runtime.exec_sync("nothing", ("true",), 20)
     await rig.runtime.stop_container(container, 0)
     with pytest.raises(RuntimeServiceError, match="CONTAINER_EXITED"):

@@ -55,8 +55,8 @@ async def test_a_process_gets_no_bridge_because_that_would_take_its_ports(
     bridge, rules = AsyncMock(), [ImageRule(image="web", **program)]
     monkeypatch.setattr(containers, "ExternalProgramBridge", lambda *_: bridge)
     for name, kind in (("create", AsyncMock), ("start", AsyncMock), ("get", MagicMock)):
-        monkeypatch.setattr(containers.ContainerManager, f"{name}_container", kind())
-    containers.ContainerManager.get_container.return_value.record.config.image = "web"
+        monkeypatch.setattr(containers.OciContainerManager, f"{name}_container", kind())
+    containers.OciContainerManager.get_container.return_value.record.config.image = "web"
     unused = dict.fromkeys(("engines", "images", "shared", "clock", "new_id", "on_exit"))
     async with aclosing(HostProgramRunner(rules, FakeClock(), lambda: None)) as runner:
         manager = containers.HostProgramContainerManager(

@@ -10,7 +10,7 @@ from kube.actors.network.programs.network import LoopbackServiceNetwork
 from kube.api.helpers.volumes import LOCAL_PATH
 from kube.api.types.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeSpec, Service
 from kube.client.typed import TypedClient
-from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.network import LoopbackNetwork
 from kube.kubelet.volumes.atomic_writer import make_directories
 from kube.kubelet.volumes.provisioned import provisioned_directory_name
 from tests.cri.programs.workloads import build_pod, build_service, idle, wait_for_reason
@@ -183,7 +183,7 @@ async def test_a_missing_env_file_is_reported_without_its_path_on_the_host():
 
 
 async def test_a_network_without_services_gives_no_variables_for_them(monkeypatch):
-    monkeypatch.setattr(LoopbackServiceNetwork, "link_service", PodNetwork.link_service)
+    monkeypatch.setattr(LoopbackServiceNetwork, "link_service", LoopbackNetwork.link_service)
     async with run_pod(build_service(), build_pod()) as (_, pod):
         assert "WEB_SERVICE_HOST" not in pod.environment
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs import listeners, running
 from kube.cri.programs.listeners import is_session_listening
-from kube.cri.programs.network import PodNetwork, check_address, find_target_ports
+from kube.cri.programs.network import LoopbackNetwork, check_address, find_target_ports
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.ports import LOOPBACK, PortPool, has_listener
 from kube.cri.programs.processes.hook_session import HookSession
@@ -24,7 +24,7 @@ from tests.platforms import needs
 
 @pytest.fixture
 async def network():
-    async with aclosing(PodNetwork()) as network:
+    async with aclosing(LoopbackNetwork()) as network:
         yield network
 
 

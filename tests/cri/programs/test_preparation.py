@@ -13,7 +13,7 @@ from kube.cri.interface import RESTART_POLICY, ContainerConfig, Mount, PodSandbo
 from kube.cri.programs.context import MountedPaths
 from kube.cri.programs.control import ControlClient, ControlServer
 from kube.cri.programs.file_names import symlink_renamed_file_mounts
-from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.network import LoopbackNetwork
 from kube.cri.programs.ports import PortPool
 from kube.cri.programs.processes import admission, api_access
 from kube.cri.programs.processes.launcher import ACCOUNT_PATH
@@ -134,7 +134,7 @@ async def test_a_later_service_restarts_neither_a_job_nor_a_container_that_stops
 
 
 async def test_a_process_without_unknown_hosts_waits_for_no_service():
-    class Network(PodNetwork):
+    class Network(LoopbackNetwork):
         async def wait_for_new_names(self, _, names):
             waits.append(names)
 
@@ -146,7 +146,7 @@ async def test_a_process_without_unknown_hosts_waits_for_no_service():
 
 
 async def test_an_exec_does_not_count_as_a_start_for_which_services_hold_connections():
-    class RecordingNetwork(PodNetwork):
+    class RecordingNetwork(LoopbackNetwork):
         def prepare_for_process(self, pod, *, is_exec):
             calls.append(is_exec)
 

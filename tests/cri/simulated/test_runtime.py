@@ -7,11 +7,11 @@ from kube.base.cache import MAX_BYTES
 from kube.cri.interface import (
     RESTART_POLICY,
     ContainerConfig,
+    ContainerEventType,
     ContainerState,
-    EventType,
     ImageSpec,
-    NotFoundError,
     PodSandboxConfig,
+    RuntimeNotFoundError,
     RuntimeServiceError,
     SandboxState,
 )
@@ -56,7 +56,7 @@ async def test_the_end_of_a_container_is_an_event(rig: Rig):
     assert rig.events == []
     await rig.advance(0.1)
     assert [(event.type, event.container_id, event.pod_uid) for event in rig.events] == [
-        (EventType.STOPPED, container, "u")
+        (ContainerEventType.STOPPED, container, "u")
     ]
     status = (await rig.status()).containers[0]
     assert (status.state, status.exit_code, status.reason) == (ContainerState.EXITED, 2, "Error")
@@ -67,7 +67,7 @@ async def test_a_late_start_is_an_event(rig: Rig):
     await rig.container(await rig.sandbox(start_delay="3s"))
     assert (await rig.status()).containers[0].state is ContainerState.CREATED
     await rig.advance(3)
-    assert [event.type for event in rig.events] == [EventType.STARTED]
+    assert [event.type for event in rig.events] == [ContainerEventType.STARTED]
 
 
 async def test_stopping_a_sandbox_kills_its_containers_and_releases_its_address(rig: Rig):
@@ -110,9 +110,9 @@ async def test_the_newest_container_comes_first(rig: Rig):
 
 
 async def test_a_missing_container_cannot_be_started(rig: Rig):
-    with pytest.raises(NotFoundError):
+    with pytest.raises(RuntimeNotFoundError):
         await rig.runtime.start_container("nobody")
-    with pytest.raises(NotFoundError):
+    with pytest.raises(RuntimeNotFoundError):
         await rig.runtime.create_container("nobody", ContainerConfig("web", "web:1", ""))
     await rig.runtime.stop_container("nobody", 1)
     container = await rig.container(await rig.sandbox())

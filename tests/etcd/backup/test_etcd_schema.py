@@ -24,7 +24,7 @@ from kube.store.errors import CompactedError, DuplicateKeyError
 from kube.store.kv import DeleteRange, KeyValue, Put, Txn
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import NEVER_COMPACTED
-from kube.store.raft.messages import ConfState, Snapshot
+from kube.store.raft.messages import ConfState, RaftSnapshot
 from kube.store.requests import (
     AlarmAction,
     AlarmRequest,
@@ -50,7 +50,7 @@ def finished(making: Generator[None, None, T]) -> tuple[int, T]:
 
 
 def buckets(state: StateSnapshot) -> Contents:
-    _, made = finished(build_buckets(Snapshot(300, 9, ConfState((3, 4), (5,)), state), state))
+    _, made = finished(build_buckets(RaftSnapshot(300, 9, ConfState((3, 4), (5,)), state), state))
     found = {bucket.name: dict(bucket.items()) for bucket in made}
     sizes = {bucket.name: list(bucket.iter_key_and_value_sizes()) for bucket in made}
     assert sizes == {

@@ -22,7 +22,7 @@ from kube.etcd.backup.file import (
 from kube.store.administration import Alarm, AlarmType
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.kv import Put
-from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfChange, ConfState, Entry, HardState, RaftSnapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.requests import AlarmAction, AlarmRequest, Compact, LeaseGrantRequest
 
@@ -38,8 +38,8 @@ def machine() -> StateMachine:
     return made
 
 
-def snapshot(made: StateMachine) -> Snapshot:
-    return Snapshot(300, 9, ConfState((3, 4)), made.snapshot())
+def snapshot(made: StateMachine) -> RaftSnapshot:
+    return RaftSnapshot(300, 9, ConfState((3, 4)), made.snapshot())
 
 
 @pytest.fixture(scope="module")
@@ -71,7 +71,7 @@ def test_a_backup_contains_everything(backup: Path) -> None:
 
 def test_an_empty_store_has_a_backup_too(tmp_path: Path) -> None:
     file = tmp_path / "empty"
-    file.write_bytes(b"".join(encode_backup(Snapshot(1, 1, ConfState((1,))))))
+    file.write_bytes(b"".join(encode_backup(RaftSnapshot(1, 1, ConfState((1,))))))
     assert read_machine(file).kv.revision == 1
     assert (backup_status(file).revision, backup_status(file).keys) == (0, 5)
 

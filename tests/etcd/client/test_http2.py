@@ -12,12 +12,12 @@ from kube.base.wire.http2 import frames
 from kube.base.wire.http2.frames import ErrorCode
 from kube.etcd.client import connection
 from kube.etcd.client.connection import STREAM_WINDOW, GrpcConnection
-from kube.etcd.client.endpoints import Endpoint
+from kube.etcd.client.endpoints import MemberEndpoint
 from kube.etcd.client.errors import NOT_PROCESSED, GrpcError
 from kube.simulation.loop import run
 from tests.work import count_calls
 
-HEADERS = Endpoint("etcd:2379", None).encode_headers("/Service/Method", "")
+HEADERS = MemberEndpoint("etcd:2379", None).encode_headers("/Service/Method", "")
 OK = [(":status", "200")]
 
 

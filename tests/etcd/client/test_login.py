@@ -14,7 +14,7 @@ from kube.etcd.client.config import parse_url
 from kube.etcd.server.kv_service import KVService
 from kube.etcd.server.maintenance_service import MaintenanceService
 from kube.etcd.server.status import RpcError
-from kube.store.errors import Code
+from kube.store.errors import StoreErrorCode
 from tests.etcd.client.stores import connected, member
 from tests.store.servers import DEBIAN, DISTRO, Server, etcd, etcd_binary
 
@@ -112,7 +112,7 @@ async def test_without_permission_the_status_is_taken_from_other_responses(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def refuse(service: MaintenanceService, request: object) -> None:
-        raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: permission denied")
+        raise RpcError(StoreErrorCode.FAILED_PRECONDITION, "etcdserver: permission denied")
 
     monkeypatch.setattr(MaintenanceService, "status", refuse)
     async with member() as (source, address), connected(parse_url(f"etcd://{address}")) as store:
@@ -124,7 +124,7 @@ async def test_without_permission_the_status_is_taken_from_other_responses(
 
 async def test_a_user_who_may_not_compact_gets_one_warning_with_the_remedy(monkeypatch, caplog) -> None:
     async def refuse(service: KVService, request: object) -> None:
-        raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: permission denied")
+        raise RpcError(StoreErrorCode.FAILED_PRECONDITION, "etcdserver: permission denied")
 
     monkeypatch.setattr(KVService, "compact", refuse)
     async with member() as (_, address), connected(parse_url(f"etcd://{address}")) as store:

@@ -11,7 +11,7 @@ import pytest
 
 from kube.base.clock import LoopClock
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.endpoints import Endpoint
+from kube.etcd.client.endpoints import MemberEndpoint
 from kube.etcd.client.errors import (
     NOT_PROCESSED,
     ConnectionLostError,
@@ -135,7 +135,7 @@ async def test_a_member_that_ends_the_handshake_may_need_tls_and_leaves_no_conne
 
 
 async def test_an_endpoint_without_a_connection_says_why(monkeypatch, tmp_path):
-    endpoint = Endpoint(f"unix:{tmp_path / 'socket'}", None)
+    endpoint = MemberEndpoint(f"unix:{tmp_path / 'socket'}", None)
     with pytest.raises(GrpcError, match=NOT_PROCESSED):
         endpoint.get_connection()
     with monkeypatch.context() as patch:

@@ -21,10 +21,10 @@ from kube.etcd.member.bootstrap import (
 )
 from kube.etcd.peer.handshake import Hello, PeerConnectionPurpose
 from kube.etcd.peer.tcp import TCPNetwork
-from kube.etcd.urls import AddressError, parse_initial_cluster
+from kube.etcd.urls import EtcdAddressError, parse_initial_cluster
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 
 CLUSTER = 0xC1
 
@@ -61,7 +61,7 @@ def test_all_members_of_a_new_store_agree_on_everything_except_their_own_id() ->
     ],
 )
 def test_a_list_that_does_not_fit_is_refused(name: str, options: dict[str, str], reason: str) -> None:
-    with pytest.raises(AddressError, match=reason):
+    with pytest.raises(EtcdAddressError, match=reason):
         bootstrap_new_cluster(initial(name, LIST, **options))
 
 
@@ -111,7 +111,7 @@ async def begin(
 
     async with asyncio.timeout(10):
         await announce_member_incarnation(
-            MemberBootstrapState(cluster, peers[number].member, Snapshot()),
+            MemberBootstrapState(cluster, peers[number].member, RaftSnapshot()),
             "name",
             [peer.info for peer in peers if peer is not peers[number]],
             MemberTableClient(None, SystemClock()),
@@ -188,12 +188,12 @@ async def test_a_new_member_asks_for_its_id(peers: list[Peer]) -> None:
     asker = MemberTableClient(None, SystemClock())
     text = f"one={peers[0].url},two={peers[1].url},three={peers[2].url}"
     new = await join_existing_cluster(initial("two", text), asker)
-    assert (new.cluster_id, new.member, new.snapshot) == (CLUSTER, 2, Snapshot())
+    assert (new.cluster_id, new.member, new.snapshot) == (CLUSTER, 2, RaftSnapshot())
     with pytest.raises(BootstrapError, match="etcdctl member add four"):
         await join_existing_cluster(initial("four", f"{text},four=http://127.0.0.1:4"), asker)
     with pytest.raises(BootstrapError, match="answers, and only the running members know"):
         await join_existing_cluster(initial("x", "x=http://127.0.0.1:1,y=http://127.0.0.1:2"), asker)
-    with pytest.raises(AddressError, match="has no other member"):
+    with pytest.raises(EtcdAddressError, match="has no other member"):
         await join_existing_cluster(initial("x", "x=http://127.0.0.1:1"), asker)
 
 
@@ -209,9 +209,13 @@ async def test_a_member_that_has_published_its_name_is_not_started_as_new_again(
         await join_existing_cluster(initial("two", text), asker)
     with pytest.raises(BootstrapError, match="was started before"):
         await check_not_bootstrapped(
-            MemberBootstrapState(CLUSTER, 2, Snapshot()), initial("two", text), asker
+            MemberBootstrapState(CLUSTER, 2, RaftSnapshot()), initial("two", text), asker
         )
-    await check_not_bootstrapped(MemberBootstrapState(CLUSTER, 1, Snapshot()), initial("one", text), asker)
+    await check_not_bootstrapped(
+        MemberBootstrapState(CLUSTER, 1, RaftSnapshot()), initial("one", text), asker
+    )
     with pytest.raises(BootstrapError, match="was started before"):  # a restored store has another ID
-        await check_not_bootstrapped(MemberBootstrapState(0xBAD, 2, Snapshot()), initial("two", text), asker)
-    await check_not_bootstrapped(MemberBootstrapState(0xBAD, 1, Snapshot()), initial("one", text), asker)
+        await check_not_bootstrapped(
+            MemberBootstrapState(0xBAD, 2, RaftSnapshot()), initial("two", text), asker
+        )
+    await check_not_bootstrapped(MemberBootstrapState(0xBAD, 1, RaftSnapshot()), initial("one", text), asker)

@@ -16,7 +16,7 @@ from kube.base.clock import SystemClock
 from kube.etcd.peer import tcp
 from kube.etcd.peer.frames import MAX_HANDSHAKE_FRAME_BYTES, PREAMBLE, FrameKind, encode_frame
 from kube.etcd.peer.handshake import Hello, PeerConnectionPurpose
-from kube.etcd.peer.listener import ListenError, SnapshotHeader
+from kube.etcd.peer.listener import PeerListenError, SnapshotHeader
 from kube.etcd.peer.messages import Forward
 from kube.etcd.peer.network import PeerDisconnected
 from kube.etcd.peer.tcp import TCPNetwork
@@ -33,7 +33,7 @@ from kube.store.raft.messages import (
     Entry,
     Heartbeat,
     InstallSnapshot,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.transport import PeerUnreachable, SnapshotDeliveryReport
 from tests.etcd.peer.certificates import Authority
@@ -195,7 +195,7 @@ async def test_a_snapshot_has_its_own_connection_and_its_result_is_reported(pair
     machine = StateMachine(lambda: 0.0)
     for number in range(3000):
         machine.apply(Put(b"k%d" % number, bytes(1000)))
-    snapshot = Snapshot(3000, 2, ConfState((1, 2)), machine.snapshot())
+    snapshot = RaftSnapshot(3000, 2, ConfState((1, 2)), machine.snapshot())
     one.network.send([InstallSnapshot(2, 1, 3, snapshot)])
     one.network.send([beat(1)])
     await until(lambda: SnapshotDeliveryReport(2, True) in one.got)
@@ -299,7 +299,7 @@ async def test_a_malformed_message_of_a_member_ends_its_connection_and_the_next_
 
 HELLO = Hello(CLUSTER, 1, 2, PeerConnectionPurpose.SNAPSHOT)
 HEADER = (FrameKind.SNAPSHOT, msgspec.msgpack.encode(SnapshotHeader(2, 1, 3)))
-PIECES = [(FrameKind.CHUNK, piece) for piece in encode_snapshot(Snapshot(9, 2, ConfState((1, 2))))]
+PIECES = [(FrameKind.CHUNK, piece) for piece in encode_snapshot(RaftSnapshot(9, 2, ConfState((1, 2))))]
 END = (FrameKind.END, b"")
 
 
@@ -401,9 +401,9 @@ async def test_a_port_in_use_and_a_url_without_certificates_are_refused_in_one_l
     pair: tuple[Node, Node], node: Nodes
 ) -> None:
     one, _ = pair
-    with pytest.raises(ListenError, match=r"cannot listen for peers on http://.*: the port is in use"):
+    with pytest.raises(PeerListenError, match=r"cannot listen for peers on http://.*: the port is in use"):
         await node(3).network.listen((one.url,))
-    with pytest.raises(ListenError, match="needs TLS: give --peer-cert-file"):
+    with pytest.raises(PeerListenError, match="needs TLS: give --peer-cert-file"):
         await node(4).network.listen(("https://127.0.0.1:0",))
 
 
@@ -420,7 +420,7 @@ async def test_members_with_certificates_of_one_ca_connect(node: Nodes, tmp_path
     one.network.send([beat(1)])
     await until(lambda: two.got == [beat(1)])
     machine = StateMachine(lambda: 0.0)
-    one.network.send([InstallSnapshot(2, 1, 3, Snapshot(9, 2, ConfState((1, 2)), machine.snapshot()))])
+    one.network.send([InstallSnapshot(2, 1, 3, RaftSnapshot(9, 2, ConfState((1, 2)), machine.snapshot()))])
     await until(lambda: SnapshotDeliveryReport(2, True) in one.got)
 
 

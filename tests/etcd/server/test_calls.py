@@ -10,11 +10,11 @@ import pytest
 
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.wire.http2 import frames
-from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.hpack import encode
 from kube.base.wire.http2.limits import Http2Limits
 from kube.etcd.protobuf import messages
-from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
+from kube.etcd.server.calls import GrpcDispatcher, GrpcMethod, RpcAdmissionHook
 
 PATH = "/etcdserverpb.KV/Put"
 HEADERS = encode([(b":method", b"POST"), (b":path", PATH.encode()), (b"content-type", b"application/grpc")])
@@ -35,8 +35,8 @@ async def put_in_frames(value: bytes, size: int) -> tuple[bytes, int]:
     starts = range(0, len(body), size)
     async with TaskOwner("calls") as tasks:
         endpoint = GrpcMethod(PATH, messages.PutRequest, put, is_streaming=False)
-        dispatcher = Dispatcher({PATH: endpoint}, tasks, RpcAdmissionHook(), max_message=1 << 21)
-        connection = Connection(lambda: None, time.monotonic, Http2Limits())
+        dispatcher = GrpcDispatcher({PATH: endpoint}, tasks, RpcAdmissionHook(), max_message=1 << 21)
+        connection = Http2Session(lambda: None, time.monotonic, Http2Limits())
         connection.opened = dispatcher.make_stream_handler(connection)
         connection.start()
         connection.receive(frames.PREFACE + frames.encode_settings({}))

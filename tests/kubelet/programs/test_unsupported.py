@@ -9,7 +9,7 @@ import pytest
 from kube import ImageRule
 from kube.api.defaults import get_defaulter
 from kube.api.types.core_v1 import Pod
-from kube.cri.programs.network import PodNetwork
+from kube.cri.programs.network import LoopbackNetwork
 from kube.cri.programs.rules import find_image_rule
 from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from tests.cri.programs.workloads import build_pod, idle
@@ -36,7 +36,7 @@ def report(fields, *, has_containers=False):
     node = SimpleNamespace(record_warning=lambda *event: messages.append(event[-1]))
     programs = SimpleNamespace(
         find_image_rule=partial(find_image_rule, RULES),
-        network=PodNetwork(),
+        network=LoopbackNetwork(),
     )
     reporter = UnsupportedFieldReporter(programs, node, has_containers=has_containers)
     reporter.report(get_defaulter(Pod)(msgspec.convert(build_pod(**fields), Pod)))

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import fields
 
 from kube.api.types.core_v1 import Container, Pod, PodSpec
-from kube.apimachinery.config_files import FieldError
+from kube.apimachinery.config_files import ConfigFieldError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.cri.simulated.behaviour import KEYS, POD_LEVEL_KEYS, PREFIX
 from kube.cri.simulated.distributions import Exponential, Weighted
@@ -54,7 +54,7 @@ def test_typed_values_become_annotations():
         f"{PREFIX}readiness": "false",
         f"{PREFIX}logs": "one\ntwo",
     }
-    with pytest.raises(FieldError, match='exit-code: "300" is not a number from 0 to 255'):
+    with pytest.raises(ConfigFieldError, match='exit-code: "300" is not a number from 0 to 255'):
         Script(exit_code=300)
 
 
@@ -101,9 +101,9 @@ def test_own_annotations_and_earlier_rules_count_first():
 
 
 def test_errors_name_the_field():
-    with pytest.raises(FieldError, match="labels: "):
+    with pytest.raises(ConfigFieldError, match="labels: "):
         PodRule(labels="app in")
-    with pytest.raises(FieldError, match="owner: web is not KIND/NAME"):
+    with pytest.raises(ConfigFieldError, match="owner: web is not KIND/NAME"):
         PodRule(owner="web")
 
 

@@ -9,7 +9,7 @@ from kube.scenarios.measuring.availability import (
     AvailabilityTracker,
     WorkloadAvailabilityStats,
 )
-from kube.why.evidence import Finding
+from kube.why.evidence import WhyFinding
 from tests.scenarios.questions.dumps import deployment, owned_by, pod
 from tests.scenarios.questions.test_comparison import changed
 
@@ -21,7 +21,7 @@ def measure(*changes, cause="", is_temporary=False):
     for change in ((0, 4, 4), *changes):
         stats.update_counts(*change)
         if cause and stats.gap:
-            stats.gap.add_gap_causes([Finding(cause, "")])
+            stats.gap.add_gap_causes([WhyFinding(cause, "")])
     stats.finish(1000)
     return stats
 
@@ -65,7 +65,7 @@ def test_of_many_gaps_the_worst_and_the_latest_are_kept():
 
 def test_of_many_causes_the_first_and_the_latest_are_kept():
     gap = AvailabilityGapRecord(begin=0, fewest=0)
-    gap.add_gap_causes(Finding(reason, "") for reason in "abcdefgh")
+    gap.add_gap_causes(WhyFinding(reason, "") for reason in "abcdefgh")
     assert "".join(gap.causes) == "aefgh"
 
 

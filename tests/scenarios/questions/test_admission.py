@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from kube.scenarios.ledger import NOT_TRIED, Ledger, Omission
+from kube.scenarios.ledger import NOT_TRIED, EvidenceLedger, Omission
 from kube.scenarios.questions.fewest_nodes import find_fewest_nodes
 from kube.scenarios.reporting.unchecked import describe_unchecked
 from tests.scenarios.objects import workload
@@ -148,7 +148,7 @@ def test_a_file_asks_for_the_minimum_of_its_autoscaler(least: int, outcome: str,
 
 @pytest.mark.parametrize(("other", "advised"), [("gates", ["gates"]), (NOT_TRIED, [])])
 def test_accepting_is_advised_only_where_it_gives_a_verdict(other: str, advised: list[str]) -> None:
-    ledger = Ledger()
+    ledger = EvidenceLedger()
     ledger.leave_unchecked("deployment/web", Omission("volume"), Omission(other))
     first, _, *advice = describe_unchecked(ledger.close(["volume"]))
     assert first.startswith("Accepted [volume]")

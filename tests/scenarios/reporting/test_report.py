@@ -15,10 +15,10 @@ from kube.scenarios.reporting.charts import (
 )
 from kube.scenarios.reporting.report import render_html_report
 from kube.scenarios.reporting.words import format_number, format_rate, pluralize
-from kube.scenarios.result import NodeRow, Outage, Result, WaitTimes, WorkloadResult
+from kube.scenarios.result import NodeRow, Outage, ScenarioResult, WaitTimes, WorkloadResult
 
 WAITS = WaitTimes(median=0, p95=90, longest=600)
-RESULT = Result(
+RESULT = ScenarioResult(
     name="busy",
     description="A busy day",
     scenario="duration: 1m\n",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.scenarios.ledger import Ledger, LedgerEntry, Omission
+from kube.scenarios.ledger import EvidenceLedger, LedgerEntry, Omission
 from kube.scenarios.questions.answer import build_answer
 from kube.scenarios.reporting import verdict
 from kube.scenarios.reporting.unchecked import describe_unchecked
@@ -170,7 +170,7 @@ def test_steps_are_described_with_what_they_destroyed():
 
 
 def test_each_reason_has_a_line_and_only_acceptable_ones_are_offered():
-    ledger = Ledger()
+    ledger = EvidenceLedger()
     ledger.open("pod/web-0", "web")
     ledger.leave_unchecked("pod/web-0", Omission("volume"), Omission("scheduler", "volcano"))
     ledger.leave_unchecked("api", Omission("volume"), Omission("not-asked"))

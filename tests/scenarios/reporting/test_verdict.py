@@ -13,7 +13,7 @@ from kube.scenarios.reporting.summary import (
     build_comparison_table,
     describe_non_availability_problems,
 )
-from kube.scenarios.result import Result
+from kube.scenarios.result import ScenarioResult
 from kube.scenarios.run import ScenarioRun, run_trial_in_virtual_time
 from tests.scenarios.objects import of, play, pod_spec, workload, write
 
@@ -43,7 +43,7 @@ MOUNTED = {
 }
 
 
-def said(result: Result) -> str:
+def said(result: ScenarioResult) -> str:
     return "\n".join(
         [
             *verdict.describe_availability_gaps(verdict.sort_workloads_by_severity(result)),
@@ -53,7 +53,7 @@ def said(result: Result) -> str:
 
 
 @pytest.fixture(scope="module")
-def lost_zone(tmp_path_factory: pytest.TempPathFactory) -> Result:
+def lost_zone(tmp_path_factory: pytest.TempPathFactory) -> ScenarioResult:
     return play(
         tmp_path_factory.mktemp("zone"),
         workload("web", affinity=IN_B),
@@ -73,7 +73,7 @@ def lost_zone(tmp_path_factory: pytest.TempPathFactory) -> Result:
     )
 
 
-def test_an_outage_that_ended_differs_from_one_that_lasts(lost_zone: Result) -> None:
+def test_an_outage_that_ended_differs_from_one_that_lasts(lost_zone: ScenarioResult) -> None:
     web, db, pair = (of(lost_zone, name) for name in ("deployment/web", "statefulset/db", "deployment/pair"))
     assert (web.ready, web.lowest, web.gaps[0].begin) == (1, 0, 60)
     assert web.downtime == web.recovery == pytest.approx(350, abs=15)
@@ -86,7 +86,7 @@ def test_an_outage_that_ended_differs_from_one_that_lasts(lost_zone: Result) -> 
     )
 
 
-def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
+def test_expectations_hold_fail_or_are_not_checked(lost_zone: ScenarioResult) -> None:
     outcomes = [each.outcome for each in lost_zone.expectations]
     assert outcomes == ["holds", "fails", "fails", "fails", "holds", "fails", "fails", "unchecked"]
     assert [overall_outcome(outcomes[:1]), overall_outcome(outcomes), overall_outcome(outcomes[::7])] == [
@@ -105,7 +105,7 @@ def test_an_interrupted_run_proves_nothing(tmp_path: Path) -> None:
     assert [each.outcome for each in run.judge(interrupted).expectations] == ["unchecked", "fails"]
 
 
-def test_a_comparison_has_the_differences(lost_zone: Result) -> None:
+def test_a_comparison_has_the_differences(lost_zone: ScenarioResult) -> None:
     headings, rows = build_comparison_table(
         [replace(lost_zone, cost=4.0), replace(lost_zone, name="other", cost=2.5)]
     )

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod
 
 from kube.api.types.core_v1 import ContainerStatus, PodStatus
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 
 
 def bound(each, name):
@@ -17,7 +17,7 @@ def cpu(cache, name):
 
 @pytest.fixture
 def cache():
-    cache = Cache()
+    cache = SchedulerCache()
     for name in ("a", "b"):
         cache.put_node(node(name))
     return cache

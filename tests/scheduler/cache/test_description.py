@@ -2,7 +2,7 @@
 
 from kube.api.types.core_v1 import Node, NodeSpec, Taint
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from tests.scheduler.cache.description import describe_row
 
 
@@ -13,7 +13,7 @@ def node(name, tainted_at):
 
 def test_the_time_of_a_taint_is_no_difference():
     early, late = node("a", "2026-01-01T00:00:00Z"), node("b", "2026-01-01T00:00:05Z")
-    one, other = Cache(), Cache()
+    one, other = SchedulerCache(), SchedulerCache()
     for cache, nodes in ((one, (early, late)), (other, (late, early))):
         for each in nodes:
             cache.put_node(each)

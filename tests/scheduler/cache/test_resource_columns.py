@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from scheduler_objects import node, pod
 
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.cache.resource_columns import INITIAL_DENSE_RESOURCES, ResourceColumns
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 
@@ -19,7 +19,7 @@ def bound(each, name):
 
 
 def test_a_resource_of_few_nodes_has_no_columns():
-    cache = Cache()
+    cache = SchedulerCache()
     for i in range(100):
         cache.put_node(node(f"n{i}", {f"{OWN}-{i}": 2, "example.com/all": 3}))
         cache.put_pod(bound(pod(f"p{i}", {f"{OWN}-{i}": 1}), f"n{i}"))
@@ -33,7 +33,7 @@ def test_a_resource_of_few_nodes_has_no_columns():
 
 
 def test_resources_go_with_their_last_node():
-    cache = Cache()
+    cache = SchedulerCache()
     for i in range(3):
         cache.put_node(node(f"n{i}", {f"{OWN}-{i}": 2, OWN: 1}))
         cache.put_pod(bound(pod(f"p{i}", {f"{OWN}-{i}": 1}), f"n{i}"))

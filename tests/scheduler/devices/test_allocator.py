@@ -28,9 +28,9 @@ from kube.api.types.resource_v1 import (
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.pools import DevicePools
-from kube.scheduler.devices.requests import AllocationError, resolve_requests
+from kube.scheduler.devices.requests import DeviceAllocationError, resolve_requests
 from kube.scheduler.devices.result import build_allocation_result
-from kube.scheduler.devices.selectors import SelectorError, SelectorEvaluator
+from kube.scheduler.devices.selectors import DeviceSelectorError, SelectorEvaluator
 
 CLASSES = {
     each.metadata.name: each
@@ -197,7 +197,7 @@ def test_a_pool_counts_when_all_its_slices_are_there():
     machine = Machine(part)
     assert machine.give(device_claim("1", request())) is None
     everything = request(count=0, allocation_mode="All")
-    with pytest.raises(AllocationError, match="currently being updated"):
+    with pytest.raises(DeviceAllocationError, match="currently being updated"):
         machine.give(device_claim("1", everything))
     machine.allocator.pools.on_slice_changed(
         None, resource_slice("m", device("b"), pool="p", count=2, all_nodes=True)
@@ -215,7 +215,9 @@ def test_a_broken_selector_names_its_owner():
     machine = Machine(resource_slice("n", device("a")))
     claim = device_claim("1", request("one", "device.attributes['gpu.example.com'].size > 1"))
     where = "claim default/1: selector #0 on device gpu.example.com/[^/]+/a"
-    with pytest.raises(SelectorError, match=f"{where}: CEL runtime error: no such key: size. consider using"):
+    with pytest.raises(
+        DeviceSelectorError, match=f"{where}: CEL runtime error: no such key: size. consider using"
+    ):
         machine.give(claim)
 
 
@@ -225,7 +227,7 @@ def test_a_claim_for_too_many_devices_names_the_request(count):
     message = (
         f"request two: adding {count} devices exceeds the claim limit of 32, with 2 already accounted for"
     )
-    with pytest.raises(AllocationError, match=f"claim default/1, {message}"):
+    with pytest.raises(DeviceAllocationError, match=f"claim default/1, {message}"):
         machine.give(device_claim("1", request("one", count=2), request("two", count=count)))
 
 

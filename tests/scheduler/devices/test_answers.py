@@ -21,14 +21,14 @@ from kube.api.types.resource_v1 import (
     ResourceClaimStatus,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.cache.columns import RowView
 from kube.scheduler.devices import change_log
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.answers import AllocationCache
 from kube.scheduler.devices.pools import DevicePools
-from kube.scheduler.devices.requests import AllocationError
+from kube.scheduler.devices.requests import DeviceAllocationError
 from kube.scheduler.devices.selectors import SelectorEvaluator
 
 CLASS = device_class()
@@ -67,7 +67,7 @@ def cards(number, pool="cards"):
 class Devices:
     def __init__(self, seed):
         self.chance = random.Random(seed)
-        self.cache, self.slices, self.claims = Cache(), {}, {}
+        self.cache, self.slices, self.claims = SchedulerCache(), {}, {}
         self.pools, self.allocated = DevicePools(()), AllocatedDevices()
         self.answers = AllocationCache(
             self.cache.columns, DeviceAllocator(self.pools, self.allocated, SelectorEvaluator())
@@ -217,12 +217,12 @@ def test_all_nodes_report_a_faulty_pool_with_counters():
     everything = device_claim("all", request(count=0, allocation_mode="All"))
     counters, parts = cards(1)
     devices.pools.on_slice_changed(None, counters)
-    with pytest.raises(AllocationError, match="is currently being updated"):
+    with pytest.raises(DeviceAllocationError, match="is currently being updated"):
         devices.lacking(everything)
     devices.pools.on_slice_changed(None, parts)
     assert devices.lacking(everything) == [True] * 6
     devices.pools.on_slice_changed(counters, None)
-    with pytest.raises(AllocationError):
+    with pytest.raises(DeviceAllocationError):
         devices.lacking(everything)
 
 
@@ -262,7 +262,7 @@ def test_the_cached_result_of_a_deleted_node_is_not_used_for_the_next_one():
 
 def test_a_log_that_is_full_says_what_it_has_forgotten(monkeypatch):
     monkeypatch.setattr(change_log, "MAX_ENTRIES", 2)
-    log = change_log.ChangeLog()
+    log = change_log.DeviceChangeLog()
     for name in ("a", "b", "a", "c", "d"):
         log.record_changed_key(name)
     assert [log.has_all_changes_since(position) for position in range(5)] == [False, False, False, True, True]

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod
 
 from kube.api.types.core_v1 import ImageVolumeSource, Volume
-from kube.scheduler.cache.cache import Cache
+from kube.scheduler.cache.cache import SchedulerCache
 from kube.scheduler.cache.columns import RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -68,7 +68,7 @@ CASES = {
 
 @pytest.mark.parametrize(("plugin", "requests", "there", "score"), CASES.values(), ids=CASES)
 def test_score_plugins_give_the_expected_scores(plugin, requests, there, score):
-    cache = Cache()
+    cache = SchedulerCache()
     cache.put_node(node("n", NODE))
     if there:
         other = pod("other", there)
@@ -83,7 +83,7 @@ def test_score_plugins_give_the_expected_scores(plugin, requests, there, score):
 def test_a_row_and_all_rows_agree(strategy):
     rng = random.Random(5)
     plugin = NodeResourcesFit(NodeResourcesFitArgs(strategy, shape=SHAPE))
-    cache = Cache()
+    cache = SchedulerCache()
     for i in range(300):
         sizes = {"cpu": f"{rng.randrange(0, 9000)}m", "memory": str(rng.choice([0, 1, 10**6, 2**33, 2**47]))}
         cache.put_node(node(f"n{i}", sizes))
@@ -105,7 +105,7 @@ def test_a_row_and_all_rows_agree(strategy):
     [(1, 1, 1000, 1, 100), (1, 2, 1000, 1, 48), (1, 1, 23, 1, 0), (0, 1, 1000, 1, 0), (1, 1, 500, 2, 49)],
 )
 def test_image_locality_prefers_nodes_with_the_image(holders, nodes, size_mb, containers, score):
-    cache = Cache()
+    cache = SchedulerCache()
     for i in range(nodes):
         cache.put_node(node(f"n{i}", images={"app:latest": size_mb * 2**20} if i < holders else {}))
     each = pod("each", image="app", containers=containers)
@@ -129,7 +129,7 @@ def test_scores_are_normalized(scores, reverse, normalized):
 
 
 def test_an_image_in_a_volume_counts_like_that_of_a_container():
-    cache = Cache()
+    cache = SchedulerCache()
     cache.put_node(node("n", images={"app:latest": 500 * 2**20}))
     of_containers, one = pod("a", image="app", containers=2), pod("b", image="app")
     volume = Volume(name="v", image=ImageVolumeSource(reference="app"))

@@ -5,12 +5,12 @@ from scheduler_objects import pod
 
 from kube.api.types.core_v1 import PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Volume
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.status import SUCCESS, unresolvable
 from kube.scheduler.plugins.queue_sort import PrioritySort
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 
-EVENT = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, ActionType.ADD)
+EVENT = ClusterEvent(EventResource.PERSISTENT_VOLUME_CLAIM, ActionType.ADD)
 
 
 def using(claim, found):

@@ -17,7 +17,7 @@ from kube.scheduler.framework.events import (
     NODE_ADD,
     NODE_DELETE,
     ClusterEvent,
-    Resource,
+    EventResource,
     classify_node_update,
     classify_pod_update,
 )
@@ -56,12 +56,12 @@ def placed(each=None, **labels):
 def changed(old, new):
     """The event for the change of a node, or of a placed pod."""
     if hasattr(new.spec, "taints"):
-        return ClusterEvent(Resource.NODE, classify_node_update(old, new)), old, new
-    return *classify_pod_update(Resource.ASSIGNED_POD, old, new), old, new
+        return ClusterEvent(EventResource.NODE, classify_node_update(old, new)), old, new
+    return *classify_pod_update(EventResource.ASSIGNED_POD, old, new), old, new
 
 
 def itself(old, new):
-    return *classify_pod_update(Resource.UNSCHEDULED_POD, old, new), old, new
+    return *classify_pod_update(EventResource.UNSCHEDULED_POD, old, new), old, new
 
 
 def added(new):

@@ -11,7 +11,7 @@ from kube.scheduler.framework.events import (
     ActionType,
     ClusterEvent,
     ClusterEventWithHint,
-    Resource,
+    EventResource,
 )
 from kube.scheduler.framework.status import SUCCESS, unresolvable
 from kube.scheduler.plugins.queue_sort import PrioritySort
@@ -98,7 +98,7 @@ def test_a_gated_pod_moves_only_when_its_gates_are_gone(queue):
     assert queue.counts[SubQueueName.GATED] == 1
     queue.requeue_pods_for_event(NODE_ADD, None, "gated", 20.0)
     assert drain(queue, 400.0) == []
-    event = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
+    event = ClusterEvent(EventResource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
     queue.update(replace(gated, spec=replace(gated.spec, scheduling_gates=())), (event,), 1.0)
     assert drain(queue, 1.0) == ["gated"]
 

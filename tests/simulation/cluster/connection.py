@@ -14,7 +14,7 @@ from kube.apimachinery.watch import AnyWatchEvent
 from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
 from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import ObjectList, Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import ApiRequest, ObjectList, Transport, WatchHandle, WatchSink
 from tests.simulation.cluster.known_versions import KnownVersions
 from tests.simulation.trace import Trace
 
@@ -104,7 +104,7 @@ class Connection:
         now = self._loop.time()
         return self._busy_since if self._calls or self._idle_at == now else now
 
-    async def call(self, request: Request) -> Any:
+    async def call(self, request: ApiRequest) -> Any:
         if not self._calls and self._idle_at < self._loop.time():
             self._busy_since = self._loop.time()
         self._calls += 1
@@ -119,7 +119,7 @@ class Connection:
                 self.known.add(each, answered=not is_list)
         return answer
 
-    async def _call(self, request: Request) -> Any:
+    async def _call(self, request: ApiRequest) -> Any:
         conditions = self.conditions
         await self._pass(request)
         fault = InjectedRequestFault() if conditions is CALM else self._draw(conditions, request)
@@ -127,7 +127,7 @@ class Connection:
         await self._pass(request)
         return answer
 
-    def _draw(self, conditions: Conditions, request: Request) -> InjectedRequestFault:
+    def _draw(self, conditions: Conditions, request: ApiRequest) -> InjectedRequestFault:
         roll = self.chance.random()
         if roll < conditions.lost / 2:
             return InjectedRequestFault(error=partial(self._refuse, request), is_carried_out=False)
@@ -144,11 +144,11 @@ class Connection:
             delay=delay, error=partial(self._give_up, "answer lost", request) if is_lost else None
         )
 
-    async def _refuse(self, request: Request) -> ApiError:
+    async def _refuse(self, request: ApiRequest) -> ApiError:
         self.trace.fault("request refused", self.name, request.verb, request.resource.plural)
         return ConnectionFailedError(f"{self.name}: connection refused", refused=True)
 
-    async def _pass(self, request: Request) -> None:
+    async def _pass(self, request: ApiRequest) -> None:
         """Wait while the connection is cut. Raises ConnectionFailedError after ``TIMEOUT``."""
         if self.is_cut:
             try:
@@ -157,16 +157,16 @@ class Connection:
             except TimeoutError:
                 raise self._timed_out(request) from None
 
-    async def _give_up(self, fault: str, request: Request) -> ApiError:
+    async def _give_up(self, fault: str, request: ApiRequest) -> ApiError:
         """Fail at once, as after a reset, or later, as with a silent connection."""
         self.trace.fault(fault, self.name, request.verb, request.resource.plural)
         await asyncio.sleep(self.chance.choice((0.0, TIMEOUT)) * self.chance.random())
         return self._timed_out(request)
 
-    def _timed_out(self, request: Request) -> ConnectionFailedError:
+    def _timed_out(self, request: ApiRequest) -> ConnectionFailedError:
         return ConnectionFailedError(f"{self.name}: {request.verb} {request.resource.plural}: timed out")
 
-    async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
+    async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
         await self._pass(request)
         watch: DelayedWatch = DelayedWatch(
             _Recording(self, sink),

@@ -12,14 +12,14 @@ from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import Request, WatchSink
+from kube.client.interface import ApiRequest, WatchSink
 from kube.simulation import loop
 from tests.simulation.cluster.connection import Conditions, Connection
 from tests.simulation.trace import Trace
 
 PODS = build_builtin_resource_table().by_kind("", "v1", "Pod")
 assert PODS is not None
-REQUEST = Request(verb="create", resource=PODS)
+REQUEST = ApiRequest(verb="create", resource=PODS)
 
 
 class Server:
@@ -30,11 +30,11 @@ class Server:
         self.sink: Any = None
         self.cancelled = False
 
-    async def call(self, _: Request) -> Any:
+    async def call(self, _: ApiRequest) -> Any:
         self.calls += 1
         return self.calls
 
-    async def watch(self, _: Request, sink: WatchSink) -> "Server":
+    async def watch(self, _: ApiRequest, sink: WatchSink) -> "Server":
         self.sink = sink
         return self
 

@@ -11,8 +11,8 @@ import pytest
 from kube.simulation import run
 from kube.simulation.loop import DeadlockError
 from kube.simulation.network import options
-from kube.simulation.network.hosts import Host
-from kube.simulation.network.tcp import WINDOW_BYTES, ConnectedSocket, PacketLostError, Path
+from kube.simulation.network.hosts import SimulatedHost
+from kube.simulation.network.tcp import WINDOW_BYTES, ConnectedSocket, PacketLostError, TcpPath
 from tests.logs import list_problems
 from tests.simulation.network.pods import add_pod, simulation, start_in
 
@@ -25,8 +25,10 @@ class Link:
     def __init__(self):
         self.is_cut = False
         self._network = network = asyncio.get_running_loop().network
-        path, addresses = Path("link", 0.001, self._get_delay, network.timeline), (("", 1), ("", 2))
-        processes = [network.create_process(Host(each, "", node="n"), each) for each in ("client", "server")]
+        path, addresses = TcpPath("link", 0.001, self._get_delay, network.timeline), (("", 1), ("", 2))
+        processes = [
+            network.create_process(SimulatedHost(each, "", node="n"), each) for each in ("client", "server")
+        ]
         self.client = ConnectedSocket(network, processes[0], addresses, path)
         self.server = ConnectedSocket(network, processes[1], addresses, path, self.client)
 

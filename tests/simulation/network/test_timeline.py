@@ -1,11 +1,11 @@
 import itertools
 
-from kube.simulation.network.timeline import Timeline
+from kube.simulation.network.timeline import DeliveryTimeline
 
 
 def build_timeline(*entries):
     """A failure begins with ``!``, and an entry's pod stands before a colon."""
-    timeline = Timeline(itertools.count().__next__)
+    timeline = DeliveryTimeline(itertools.count().__next__)
     for each in entries:
         if each.startswith("!"):
             timeline.record_failure(each[1:])

@@ -6,7 +6,7 @@ import pytest
 
 from kube.cri.programs.coroutines import run_to_exit_code
 from kube.cri.programs.log import HostProgramContainerLog
-from kube.simulation.network.hosts import Host
+from kube.simulation.network.hosts import SimulatedHost
 from kube.testing.seeded_run import SeededRun
 
 simulation = pytest.mark.kube_simulation(seeds=2)
@@ -29,7 +29,7 @@ class Container:
 
     def __init__(self, main, name="web", **environment):
         loop = asyncio.get_running_loop()
-        self.process = loop.network.create_process(Host(name, "10.0.0.1"), f"container {name}")
+        self.process = loop.network.create_process(SimulatedHost(name, "10.0.0.1"), f"container {name}")
         self.process.environment = environment
         self._errors = []
 

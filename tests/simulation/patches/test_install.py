@@ -10,7 +10,7 @@ import pytest
 
 from kube.simulation.patches import install, references
 from kube.simulation.patches.loop import PatchedLoop
-from kube.simulation.patches.table import Row
+from kube.simulation.patches.table import PatchRow
 
 
 @pytest.fixture
@@ -20,7 +20,7 @@ def library(monkeypatch):
     module.function, module.clock, module.Class = partial(int), partial(float), type("Class", (), {})
     module.function.__name__, module.clock.__name__ = "function", "clock"
     monkeypatch.setitem(sys.modules, "library", module)
-    monkeypatch.setattr(install, "TABLE", [Row("library", "function clock Class", None)])
+    monkeypatch.setattr(install, "TABLE", [PatchRow("library", "function clock Class", None)])
     monkeypatch.setattr(install, "_CLOCK_PATHS", ("library:clock",))
     monkeypatch.setattr(install, "_ALIASES", install._Aliases())
     return module

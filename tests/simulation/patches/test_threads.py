@@ -528,7 +528,10 @@ def test_after_the_run_a_thread_is_not_woken_and_its_waits_replace_no_lock():
 
 
 def test_a_thread_whose_turn_was_interrupted_is_not_awaited_again():
-    turns, thread = scheduler.Scheduler(Findings(), int), scheduler.SimulatedThread(threading.Thread(), None)
+    turns, thread = (
+        scheduler.CallbackScheduler(Findings(), int),
+        scheduler.SimulatedThread(threading.Thread(), None),
+    )
     turns.threads[thread.thread] = thread
     thread.turn_ended = SimpleNamespace(acquire=lambda **_: pytest.fail("Timeout"))
     with pytest.raises(pytest.fail.Exception):
@@ -542,7 +545,7 @@ def test_a_loop_without_a_thread_is_not_stuck():
     findings, thread = Findings(), scheduler.SimulatedThread(threading.Thread(), None)
     attempts = iter([*[False] * 10, True])
     thread.turn_began = SimpleNamespace(acquire=lambda **_: next(attempts))
-    scheduler.Scheduler(findings, int).wait_for_turn(thread)
+    scheduler.CallbackScheduler(findings, int).wait_for_turn(thread)
     assert findings.failure is None
 
 

@@ -38,7 +38,7 @@ Tap: TypeAlias = Callable[[Message], None]
 
 
 class SimulatedNetwork:
-    """Implements ``kube.store.transport.Transport`` for all members together.
+    """Implements ``kube.store.transport.RaftTransport`` for all members together.
 
     ``tap`` gets every message when it is sent, because the sender's storage must have everything that the
     message promises by then. An error of ``tap`` is raised in the sender: it crashes between saving and

@@ -18,7 +18,7 @@ from kube.etcd.member.reconfiguration import StandaloneStore
 from kube.etcd.member.standalone import MemberClientRequestHandler
 from kube.store.local import LocalStore
 from kube.store.member import Input, Member, Tick
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.log import WalOptions
 from kube.store.wal.rebuild import open_or_rebuild_members
@@ -191,7 +191,7 @@ class Process:
             identity = WalIdentity(CLUSTER_ID, member)
             rng = chance.fork(f"disk {member}")
             if self.starts == 0:
-                first = Snapshot() if self._joins else world.first
+                first = RaftSnapshot() if self._joins else world.first
                 storage = WitnessedWalStorage.create(disk, identity, rng, first, SMALL)
                 world.witness.begins(member, first)
             else:

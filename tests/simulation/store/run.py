@@ -14,7 +14,7 @@ from kube.simulation import loop
 from kube.store.config import StoreConfig
 from kube.store.errors import CompactedError
 from kube.store.kv import Put
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from tests.simulation.outcome import Outcome
 from tests.simulation.store.checkers.consistency import check_history
 from tests.simulation.store.checkers.leases import check_gone, check_leases, overtime
@@ -32,7 +32,7 @@ from tests.simulation.store.world import Shape, World
 from tests.simulation.trace import Trace
 
 SHAPES = (Shape.MEMORY, Shape.DIRECTORY, Shape.STANDALONE, Shape.STANDALONE)
-INITIAL = Snapshot(1, 1)
+INITIAL = RaftSnapshot(1, 1)
 """The log of each member of a standalone store begins with this snapshot."""
 TIMEOUT = 30.0
 """Seconds of simulated time within which a store must serve again after the last fault."""

@@ -13,7 +13,7 @@ from kube.etcd.peer.network import PeerDisconnected
 from kube.simulation import loop
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable
-from kube.store.raft.messages import Heartbeat, InstallSnapshot, Snapshot
+from kube.store.raft.messages import Heartbeat, InstallSnapshot, RaftSnapshot
 from kube.store.transport import PeerUnreachable, SnapshotDeliveryReport
 from tests.simulation.clocks import SkewedClock
 from tests.simulation.store.network import CALM, Conditions, SimulatedNetwork
@@ -97,7 +97,7 @@ async def test_the_result_of_a_snapshot_is_always_reported() -> None:
     for cut in (False, True):
         if cut:
             world.network.cut(1, 2)
-        world.network.send([InstallSnapshot(2, 1, 1, Snapshot())])
+        world.network.send([InstallSnapshot(2, 1, 1, RaftSnapshot())])
         await asyncio.sleep(1)
         assert world.got[1].pop() == SnapshotDeliveryReport(2, not cut)
 

@@ -9,7 +9,7 @@ import pytest
 from kube.base.chance import SeededRandom
 from kube.simulation import loop
 from kube.store.config import StoreConfig
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 from tests.simulation.store.checkers.raft import RaftChecker
 from tests.simulation.store.checkers.replay import Replay
 from tests.simulation.store.store import SimulatedStore
@@ -20,7 +20,7 @@ from tests.simulation.trace import Trace
 async def _down_to_one(seed: int, *, leader: bool) -> None:
     """``leader``: whether the leader is removed when two members are left."""
     running = asyncio.get_running_loop()
-    checker = RaftChecker(running.time, Replay(), Snapshot(1, 1))
+    checker = RaftChecker(running.time, Replay(), RaftSnapshot(1, 1))
     config = StoreConfig(replicas=3, tick=0.1, request_timeout=2.0)
     cluster = SimulatedStore(
         World(Shape.STANDALONE, config, SeededRandom(seed), Trace(running.time), checker)

@@ -6,7 +6,7 @@ from typing import Protocol
 
 from kube.store.member import Member
 from kube.store.mvcc.kvstore import NEVER_COMPACTED
-from kube.store.raft.messages import Entry, HardState, Message, Snapshot
+from kube.store.raft.messages import Entry, HardState, Message, RaftSnapshot
 from kube.store.raft.storage import StableStorage
 from kube.store.wal.storage import WalStorage
 from kube.store.wal.syncer import Syncer
@@ -19,7 +19,7 @@ class SimulatedCrashError(Exception):
 class Witness(Protocol):
     """Is called for every step of every member. An error that it raises ends the run."""
 
-    def begins(self, member: int, first: Snapshot | None) -> None:
+    def begins(self, member: int, first: RaftSnapshot | None) -> None:
         """A new member begins, without data or with the initial data of a new store."""
         ...
 
@@ -39,7 +39,7 @@ class Witness(Protocol):
         """The member's storage has saved these, and keeps them as long as the process lives."""
         ...
 
-    def restored(self, member: int, snapshot: Snapshot) -> None:
+    def restored(self, member: int, snapshot: RaftSnapshot) -> None:
         """The member's storage has saved a leader's snapshot, and keeps it as long as the process lives."""
         ...
 
@@ -69,11 +69,11 @@ class Onlooker:
         self.revision = max(self.revision, kv.revision)
         self.compact_revision = max(self.compact_revision, kv.compact_revision)
 
-    def begins(self, member: int, first: Snapshot | None) -> None: ...
+    def begins(self, member: int, first: RaftSnapshot | None) -> None: ...
 
     def saved(self, member: int, hard_state: HardState | None, entries: Sequence[Entry]) -> None: ...
 
-    def restored(self, member: int, snapshot: Snapshot) -> None: ...
+    def restored(self, member: int, snapshot: RaftSnapshot) -> None: ...
 
     def settled(self, member: int) -> None: ...
 
@@ -120,7 +120,7 @@ class WitnessedStorage:
         self._witness.saved(self._member, hard_state, entries)
         self._witness.settled(self._member)
 
-    def apply_snapshot(self, snapshot: Snapshot) -> None:
+    def apply_snapshot(self, snapshot: RaftSnapshot) -> None:
         self._before_save(self._member)
         self.inner.apply_snapshot(snapshot)
         self._witness.restored(self._member, snapshot)
@@ -148,7 +148,7 @@ class WitnessedWalStorage(WalStorage):
         if self.witness is not None:
             self.witness.saved(self._member, hard_state, entries)
 
-    def apply_snapshot(self, snapshot: Snapshot) -> None:
+    def apply_snapshot(self, snapshot: RaftSnapshot) -> None:
         if self.witness is not None:
             self.before_save(self._member)
         super().apply_snapshot(snapshot)

@@ -10,7 +10,7 @@ from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.member import Input, Member
 from kube.store.membership import MemberTable
-from kube.store.raft.messages import Message, Snapshot
+from kube.store.raft.messages import Message, RaftSnapshot
 from kube.store.wal.storage import build_bootstrap_snapshot
 from tests.simulation.store.network import SimulatedNetwork
 from tests.simulation.store.peers import Fabric
@@ -70,7 +70,7 @@ class World:
             infos = [
                 MemberInfo(member, f"member-{member}", (f"http://{member}:2380",)) for member in self.members
             ]
-            self.first: Snapshot = initial_snapshot(MemberTable.from_members(infos))
+            self.first: RaftSnapshot = initial_snapshot(MemberTable.from_members(infos))
         else:
             self.network = SimulatedNetwork(chance.fork("network"), trace, self.tap)
             self.first = build_bootstrap_snapshot(tuple(self.members))

@@ -13,7 +13,7 @@ from kube.store.mvcc.compression import CompressedValue
 from kube.store.mvcc.hashing import hash_kv
 from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watchable import WatchableStore
-from kube.store.raft.messages import Snapshot
+from kube.store.raft.messages import RaftSnapshot
 
 PODS = 300
 
@@ -107,7 +107,7 @@ def test_a_watch_gets_plain_values_of_the_past(compressed: KVStore) -> None:
 
 def test_snapshots_for_disks_and_other_processes_have_plain_values(compressed: KVStore) -> None:
     decoder = SnapshotDecoder()
-    for piece in encode_snapshot(Snapshot(1, 1, data=StateSnapshot(compressed.snapshot(), ()))):
+    for piece in encode_snapshot(RaftSnapshot(1, 1, data=StateSnapshot(compressed.snapshot(), ()))):
         decoder.feed(piece)
     state = decoder.finish().data
     assert isinstance(state, StateSnapshot)

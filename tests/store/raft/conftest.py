@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from kube.store.raft.config import Config
-from kube.store.raft.messages import ConfState, Entry, HardState, Message, ReadState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, Message, RaftSnapshot, ReadState
 from kube.store.raft.raft import Role
 from kube.store.raft.rawnode import RawNode
 from kube.store.raft.storage import MemoryStorage
@@ -102,7 +102,7 @@ class Network:
         """Take a snapshot of everything that the member has applied, and compact its log."""
         last = self.applied[voter][-1]
         data = tuple(entry.data for entry in self.applied[voter])
-        self.storages[voter].save_snapshot(Snapshot(last.index, last.term, ConfState(self.voters), data))
+        self.storages[voter].save_snapshot(RaftSnapshot(last.index, last.term, ConfState(self.voters), data))
         self.storages[voter].compact(last.index)
 
     def role(self, voter: int) -> Role:

@@ -15,7 +15,7 @@ from kube.store.raft.messages import (
     HardState,
     InstallSnapshot,
     Message,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.raft.raft import ProposalDroppedError, Role
 from kube.store.raft.rawnode import RawNode, Ready
@@ -298,7 +298,7 @@ class Simulation:
             return
         term = host.node.raft.log.term(index)
         conf = host.node.conf_state
-        host.storage.save_snapshot(Snapshot(index, term, conf, tuple(host.applied)))
+        host.storage.save_snapshot(RaftSnapshot(index, term, conf, tuple(host.applied)))
         host.storage.compact(self.rng.randrange(host.storage.first_index() - 1, index + 1))
         self.faults["compaction"] += 1
 

@@ -18,7 +18,7 @@ from kube.store.raft.messages import (
     HardState,
     InstallSnapshot,
     Message,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.raft.raft import ProposalDroppedError, Role
 from kube.store.raft.rawnode import RawNode, Ready
@@ -126,7 +126,7 @@ class Cluster:
         for _ in range(arguments.members[0]):
             id_ = len(self.members) + 1
             storage = MemoryStorage(conf.voters)
-            storage.apply_snapshot(Snapshot(index, min(index, 1), conf, ()))
+            storage.apply_snapshot(RaftSnapshot(index, min(index, 1), conf, ()))
             terms = arguments.ids("log")
             storage.append([Entry(term, place) for place, term in enumerate(terms, index + 1)])
             storage.set_hard_state(HardState(max((min(index, 1), *terms)), 0, index))
@@ -343,10 +343,10 @@ class Cluster:
 
     # ---- the log
 
-    def _snapshot(self, id_: int) -> Snapshot:
+    def _snapshot(self, id_: int) -> RaftSnapshot:
         member = self.members[id_]
         raft = member.node.raft
-        return Snapshot(raft.applied, raft.log.term(raft.applied), raft.conf, tuple(member.applied))
+        return RaftSnapshot(raft.applied, raft.log.term(raft.applied), raft.conf, tuple(member.applied))
 
     def compact(self, arguments: Arguments) -> Iterable[str]:
         """``ID INDEX``: take a snapshot of everything that is applied, and drop the log up to the index."""

@@ -13,10 +13,10 @@ from kube.store.raft.messages import (
     HeartbeatResponse,
     InstallSnapshot,
     Message,
+    RaftSnapshot,
     ReadIndexRequest,
     ReadIndexResponse,
     RequestVote,
-    Snapshot,
     TimeoutNow,
     VoteResponse,
 )
@@ -67,7 +67,7 @@ def entry_text(entry: Entry) -> str:
     return f"{entry.index}@{entry.term} {data_text(entry.data)}"
 
 
-def snapshot_text(snapshot: Snapshot) -> str:
+def snapshot_text(snapshot: RaftSnapshot) -> str:
     return f"{snapshot.index}@{snapshot.term} ({conf_text(snapshot.conf)})"
 
 

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube.store.raft.log import RaftLog
-from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, RaftSnapshot
 from kube.store.raft.storage import LogCompactedError, MemoryStorage
 
 
@@ -17,7 +17,7 @@ def storage_with(*terms: int, compacted: int = 0) -> MemoryStorage:
     storage = MemoryStorage((1, 2, 3))
     storage.append(entries(*terms))
     if compacted:
-        storage.save_snapshot(Snapshot(compacted, storage.term(compacted), ConfState((1, 2, 3))))
+        storage.save_snapshot(RaftSnapshot(compacted, storage.term(compacted), ConfState((1, 2, 3))))
         storage.compact(compacted)
     return storage
 
@@ -123,7 +123,7 @@ def test_entries_are_returned_in_limited_batches(
 def test_a_snapshot_takes_the_place_of_the_log() -> None:
     log = log_with(1, 2)
     log.append(entries(2, start=3))
-    log.restore(Snapshot(10, 4, ConfState((1,))))
+    log.restore(RaftSnapshot(10, 4, ConfState((1,))))
     assert (log.last_index, log.last_term, log.committed, log.first_index()) == (10, 4, 10, 11)
     assert log.take_unstable() == []
     assert log.take_committed(10) == []
@@ -199,11 +199,11 @@ def test_stable_storage_counts_its_bytes() -> None:
     assert storage.log_size == 50
     storage.append(entries(2, start=4))
     assert storage.log_size == 40
-    storage.save_snapshot(Snapshot(2, 1))
+    storage.save_snapshot(RaftSnapshot(2, 1))
     storage.compact(1)
     assert storage.log_size == 30
     storage.compact(1)
-    storage.apply_snapshot(Snapshot(9, 3))
+    storage.apply_snapshot(RaftSnapshot(9, 3))
     assert (storage.log_size, storage.first_index(), storage.last_index()) == (0, 10, 9)
 
 
@@ -216,7 +216,7 @@ def test_stable_storage_refuses_gaps_and_older_snapshots() -> None:
     with pytest.raises(AssertionError, match="not in the snapshot"):
         storage.compact(3)
     with pytest.raises(AssertionError, match="older"):
-        storage.save_snapshot(Snapshot(1, 1))
+        storage.save_snapshot(RaftSnapshot(1, 1))
 
 
 def test_a_restart_finds_the_saved_state() -> None:

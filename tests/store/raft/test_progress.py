@@ -2,18 +2,18 @@
 
 import pytest
 
-from kube.store.raft.progress import Progress, ProgressState
+from kube.store.raft.progress import FollowerProgress, ProgressState
 
 
-def replicating(match: int = 0, window: int = 3) -> Progress:
-    progress = Progress(match + 1, window, 1 << 20)
+def replicating(match: int = 0, window: int = 3) -> FollowerProgress:
+    progress = FollowerProgress(match + 1, window, 1 << 20)
     progress.match = match
     progress.become_replicate()
     return progress
 
 
 def test_a_probe_sends_one_append_and_waits_for_its_answer() -> None:
-    progress = Progress(5, 3, 1 << 20)
+    progress = FollowerProgress(5, 3, 1 << 20)
     progress.record_sent(7, 3, 10, 0)
     assert progress.paused
     assert progress.next == 5
@@ -47,7 +47,7 @@ def test_replication_is_pipelined_up_to_the_window() -> None:
     ],
 )
 def test_a_refused_probe_goes_back(index: int, hint: int, news: bool, next_: int) -> None:
-    progress = Progress(8, 3, 1 << 20)
+    progress = FollowerProgress(8, 3, 1 << 20)
     progress.match = 2
     assert progress.record_rejection(index, hint) is news
     assert progress.next == next_
@@ -62,7 +62,7 @@ def test_a_refusal_while_replicating_falls_back_to_what_matches(index: int, news
 
 
 def test_no_entries_are_sent_during_a_snapshot() -> None:
-    progress = Progress(1, 3, 1 << 20)
+    progress = FollowerProgress(1, 3, 1 << 20)
     progress.become_snapshot(10)
     assert progress.paused
     progress.become_probe()
@@ -70,7 +70,7 @@ def test_no_entries_are_sent_during_a_snapshot() -> None:
 
 
 def test_after_a_failed_snapshot_the_leader_probes_from_the_last_match() -> None:
-    progress = Progress(1, 3, 1 << 20)
+    progress = FollowerProgress(1, 3, 1 << 20)
     progress.become_snapshot(10)
     progress.pending_snapshot = 0
     progress.become_probe()

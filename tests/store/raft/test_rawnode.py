@@ -17,7 +17,7 @@ from kube.store.raft.messages import (
     Entry,
     HardState,
     InstallSnapshot,
-    Snapshot,
+    RaftSnapshot,
 )
 from kube.store.raft.progress import ProgressState
 from kube.store.raft.raft import ProposalDroppedError, Role
@@ -206,7 +206,7 @@ def test_a_member_without_a_configuration_accepts_only_a_snapshot(network: Make)
     assert net.role(2) is Role.FOLLOWER
     node.step(AppendEntries(2, 1, 1, 0, 0, (), 0))
     assert net.nodes[2].raft.messages == [AppendResponse(1, 2, 1, 0, rejected=True, unconfigured=True)]
-    node.step(InstallSnapshot(2, 1, 1, Snapshot(0, 0, ConfState((1,)))))
+    node.step(InstallSnapshot(2, 1, 1, RaftSnapshot(0, 0, ConfState((1,)))))
     net.ready(2)
     assert node.conf_state == ConfState((1,))
     node.step(AppendEntries(2, 1, 1, 0, 0, (), 0))
@@ -223,9 +223,9 @@ def test_a_repeated_snapshot_removes_no_acknowledged_entry(network: Make, index:
     net.applied[3], net.reads[3] = [], []
     node = net.start(3)
     conf = ConfState((1, 2, 3))
-    node.step(InstallSnapshot(3, 1, 2, Snapshot(5, 2, conf)))
+    node.step(InstallSnapshot(3, 1, 2, RaftSnapshot(5, 2, conf)))
     node.step(AppendEntries(3, 1, 2, 5, 2, (Entry(2, 6), Entry(2, 7)), 5))
-    node.step(InstallSnapshot(3, 1, 2, Snapshot(index, 2, conf)))
+    node.step(InstallSnapshot(3, 1, 2, RaftSnapshot(index, 2, conf)))
     net.ready(3)
     acknowledged = [message.index for message in net.wire if isinstance(message, AppendResponse)]
     assert max(acknowledged) == 7 == net.storages[3].last_index()

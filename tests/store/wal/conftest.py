@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from kube.store.raft.messages import Entry, HardState, Snapshot
+from kube.store.raft.messages import Entry, HardState, RaftSnapshot
 from kube.store.wal.log import WalOptions
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
@@ -195,7 +195,7 @@ class View:
 
     def __init__(self, storage: WalStorage) -> None:
         self.state: HardState = storage.hard_state
-        self.snapshot: Snapshot = storage.snapshot()
+        self.snapshot: RaftSnapshot = storage.snapshot()
         self.first = storage.first_index()
         self.last = storage.last_index()
         self.entries: dict[int, Entry] = {

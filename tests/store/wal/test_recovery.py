@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from kube.store.apply import StateMachine
 from kube.store.errors import CorruptError
 from kube.store.kv import Put
-from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
+from kube.store.raft.messages import ConfState, Entry, HardState, RaftSnapshot
 from kube.store.wal.record import DamagedFileError
 from kube.store.wal.segment import SYNCED, WalIdentity
 from kube.store.wal.storage import WalStorage
@@ -32,7 +32,7 @@ class Writer:
         self.term, self.commit = 1, 0
         self.views = [View(self.storage)]
         self.synced = 0
-        self.wanted: list[Snapshot] = []
+        self.wanted: list[RaftSnapshot] = []
         self.storage.set_snapshot_due_callback(self.wanted.append)
 
     def save(self) -> None:
@@ -71,10 +71,10 @@ class Writer:
             run(self.storage.write_snapshot(self.wanted.pop(), SYNCER))
         self.views[-1] = View(self.storage)
 
-    def state(self, index: int, term: int = 0) -> Snapshot:
+    def state(self, index: int, term: int = 0) -> RaftSnapshot:
         machine = StateMachine(lambda: 0.0)
         machine.apply(Put(b"k", self.rng.randbytes(80)))
-        return Snapshot(index, term or self.term, ConfState((1, 2, 3)), machine.snapshot())
+        return RaftSnapshot(index, term or self.term, ConfState((1, 2, 3)), machine.snapshot())
 
     def settle(self) -> None:
         run(self.storage.sync_to_disk(SYNCER))

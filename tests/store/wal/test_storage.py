@@ -11,7 +11,7 @@ import pytest
 
 from kube.store.codec import CodecError
 from kube.store.kv import Put
-from kube.store.raft.messages import Entry, HardState, Snapshot
+from kube.store.raft.messages import Entry, HardState, RaftSnapshot
 from kube.store.requests import OptimisticDelete
 from kube.store.wal.log import WalSettings
 from kube.store.wal.recovery import salvage_member
@@ -47,12 +47,12 @@ def test_data_without_an_encoding_is_refused_and_changes_nothing(disk: MemoryDis
 def test_only_settle_writes_a_snapshot_from_the_leader(disk: MemoryDisk) -> None:
     """If two tasks wrote the same file at the same time, each would find it incomplete or missing."""
     storage: WalStorage = create(disk)
-    wanted: list[Snapshot] = []
+    wanted: list[RaftSnapshot] = []
     storage.set_snapshot_due_callback(wanted.append)
     values = [Put(b"k", random.Random(each).randbytes(SMALL.snapshot_bytes)) for each in range(4)]
     storage.save(HardState(1, 1, 0), entries(*values), must_sync=True)
     run(storage.sync_to_disk(SYNCER))
-    storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
+    storage.apply_snapshot(RaftSnapshot(9, 1, storage.snapshot().conf))
     assert wanted == []
     run(storage.sync_to_disk(SYNCER))
     assert reopen(disk.copy()).snapshot().index == 9
@@ -63,7 +63,7 @@ def test_without_a_free_descriptor_the_log_continues_in_its_segment(
 ) -> None:
     """The next segment and the snapshot are tried again later."""
     storage = create(disk)
-    wanted: list[Snapshot] = []
+    wanted: list[RaftSnapshot] = []
     storage.set_snapshot_due_callback(wanted.append)
 
     def write(first: int) -> None:
@@ -76,14 +76,14 @@ def test_without_a_free_descriptor_the_log_continues_in_its_segment(
         write(index)
     assert segments(disk) == 1
     assert vars(View(reopen(disk.copy()))) == vars(View(storage))
-    storage.save_snapshot(Snapshot(5, 1, storage.snapshot().conf))
+    storage.save_snapshot(RaftSnapshot(5, 1, storage.snapshot().conf))
     run(storage.write_snapshot(wanted.pop(), SYNCER))
     assert reopen(disk.copy()).snapshot().index == 0
     disk.descriptors = True
     for index in range(6, 9):
         write(index)
     assert segments(disk) > 1
-    storage.save_snapshot(Snapshot(8, 1, storage.snapshot().conf))
+    storage.save_snapshot(RaftSnapshot(8, 1, storage.snapshot().conf))
     run(storage.write_snapshot(wanted.pop(), SYNCER))
     assert reopen(disk.copy()).snapshot().index == 8
     said = [record.message for record in caplog.records]
@@ -123,14 +123,14 @@ async def test_an_interrupted_snapshot_leaves_no_file_and_does_not_disturb_other
     disk: MemoryDisk, done: int
 ) -> None:
     storage, syncer = create(disk), BusySyncer()
-    cut = asyncio.ensure_future(storage.write_snapshot(Snapshot(5, 1, storage.snapshot().conf), syncer))
+    cut = asyncio.ensure_future(storage.write_snapshot(RaftSnapshot(5, 1, storage.snapshot().conf), syncer))
     await asyncio.sleep(0)
     for _ in range(done):
         await syncer.work()
     cut.cancel()
     await asyncio.gather(cut, return_exceptions=True)
     next_ = asyncio.ensure_future(
-        storage._write_snapshot_file(Snapshot(9, 1, storage.snapshot().conf), SYNCER)
+        storage._write_snapshot_file(RaftSnapshot(9, 1, storage.snapshot().conf), SYNCER)
     )
     for _ in range(5):
         await asyncio.sleep(0)
@@ -144,13 +144,13 @@ async def test_an_interrupted_snapshot_leaves_no_file_and_does_not_disturb_other
 
 def test_a_small_log_asks_for_no_snapshot_and_an_outdated_one_is_not_written(disk: MemoryDisk) -> None:
     storage = create(disk, options=StorageOptions(wal=SMALL.wal))
-    wanted: list[Snapshot] = []
+    wanted: list[RaftSnapshot] = []
     storage.set_snapshot_due_callback(wanted.append)
     storage.reclaim_disk_space(0)
-    storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
+    storage.apply_snapshot(RaftSnapshot(9, 1, storage.snapshot().conf))
     run(storage.sync_to_disk(SYNCER))
     names = disk.list()
-    run(storage.write_snapshot(Snapshot(5, 1, storage.snapshot().conf), SYNCER))
+    run(storage.write_snapshot(RaftSnapshot(5, 1, storage.snapshot().conf), SYNCER))
     assert (wanted, disk.list()) == ([], names)
 
 
@@ -158,13 +158,13 @@ def test_the_previous_snapshot_is_not_kept_if_it_needs_a_large_log(disk: MemoryD
     storage = create(disk)
     storage.save(HardState(1, 1, 1), entries(Put(b"k", random.Random(1).randbytes(10_000))), must_sync=True)
     run(storage.sync_to_disk(SYNCER))
-    run(storage.write_snapshot(Snapshot(1, 1, storage.snapshot().conf), SYNCER))
+    run(storage.write_snapshot(RaftSnapshot(1, 1, storage.snapshot().conf), SYNCER))
     assert len([name for name in disk.files if name.endswith(".snap")]) == 1
 
 
 def test_the_entries_after_a_lost_snapshot_are_not_salvaged(disk: MemoryDisk) -> None:
     storage = create(disk)
-    storage.apply_snapshot(Snapshot(9, 1, storage.snapshot().conf))
+    storage.apply_snapshot(RaftSnapshot(9, 1, storage.snapshot().conf))
     storage.save(HardState(1, 1, 10), entries(Put(b"k", b""), first=10), must_sync=True)
     run(storage.sync_to_disk(SYNCER))
     disk.remove(max(name for name in disk.files if name.endswith(".snap")))

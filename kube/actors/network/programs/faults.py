@@ -5,7 +5,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
-from kube.actors.network.fault_sides import Side, TrafficFault, parse_fault
+from kube.actors.network.fault_sides import FaultSide, TrafficFault, parse_fault
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
 from kube.actors.network.programs.view import ClusterView, Peer
 from kube.base.logging import USER, get_logger
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kube.apiserver.testbench.faults import Rule
 
 
-class Flow(NamedTuple):
+class TrafficFlow(NamedTuple):
     """The traffic from any of the clients to a server."""
 
     clients: frozenset[Peer]
@@ -42,13 +42,13 @@ class ListenerFaults:
     """
 
     def __init__(
-        self, view: ClusterView, nodes: LocalNodes, list_expected_flows: Callable[[], Iterable[Flow]]
+        self, view: ClusterView, nodes: LocalNodes, list_expected_flows: Callable[[], Iterable[TrafficFlow]]
     ) -> None:
         self.active: dict[Rule, TrafficFault] = {}
         self._view = view
         self._nodes = nodes
         self._list_expected_flows = list_expected_flows
-        self._open_flows: dict[ForwardedConnection, Flow] = {}
+        self._open_flows: dict[ForwardedConnection, TrafficFlow] = {}
         self._obstacles: dict[Rule, str] = {}
 
     def add(self, rule: "Rule", first: str, second: str | None) -> None:
@@ -70,7 +70,7 @@ class ListenerFaults:
         if obstacle := self._obstacles.pop(rule, ""):
             raise RuntimeError(f"{fault} was not applied exactly: {obstacle}")
 
-    def track(self, connection: ForwardedConnection, flow: Flow) -> None:
+    def track(self, connection: ForwardedConnection, flow: TrafficFlow) -> None:
         self._open_flows[connection] = flow
         if self.active:
             connection.delay_by(partial(self._get_delay, connection))
@@ -78,7 +78,7 @@ class ListenerFaults:
     def forget(self, connection: ForwardedConnection) -> None:
         del self._open_flows[connection]
 
-    def check(self, flows: tuple[Flow, ...] = (), pods: tuple[Peer, ...] = ()) -> None:
+    def check(self, flows: tuple[TrafficFlow, ...] = (), pods: tuple[Peer, ...] = ()) -> None:
         """Records whether new flows or changed pods are an obstacle to an active fault."""
         for rule, fault in self.active.items():
             if rule not in self._obstacles and (obstacle := self._find_obstacle(fault, flows, pods)):
@@ -97,7 +97,7 @@ class ListenerFaults:
                 delay += fault.seconds or inf
         return delay
 
-    def _require_programs(self, side: Side) -> None:
+    def _require_programs(self, side: FaultSide) -> None:
         if side.names_pods and not any(
             self._nodes.has_program(container.image)
             for pod in self._view.pods.values()
@@ -108,7 +108,7 @@ class ListenerFaults:
                 f"{side.text!r} selects only simulated pods, which have no traffic: add their images to programs="
             )
 
-    def _find_obstacle(self, fault: TrafficFault, flows: Iterable[Flow], pods: Iterable[Peer]) -> str:
+    def _find_obstacle(self, fault: TrafficFault, flows: Iterable[TrafficFlow], pods: Iterable[Peer]) -> str:
         if self._nodes.real.running_node_ips():
             return "the traffic of real nodes does not pass this process. Choose the runtime simulated, or use a NetworkPolicy"
         for pod in pods:
@@ -120,12 +120,12 @@ class ListenerFaults:
         return next(filter(None, (_explain_obstacle(fault, flow) for flow in flows)), "")
 
 
-def _select_affected_clients(fault: TrafficFault, flow: Flow) -> set[Peer]:
+def _select_affected_clients(fault: TrafficFault, flow: TrafficFlow) -> set[Peer]:
     server = Peer.from_program(flow.server)
     return {client for client in flow.clients if fault.lies_between(client, server)}
 
 
-def _explain_obstacle(fault: TrafficFault, flow: Flow) -> str:
+def _explain_obstacle(fault: TrafficFault, flow: TrafficFlow) -> str:
     affected = _select_affected_clients(fault, flow)
     if not affected:
         return ""

@@ -14,7 +14,7 @@ from kube.api.validation.checks import parse_ip
 from kube.base.cache import LruCache
 from kube.base.unpatched import asyncio
 from kube.cri.programs.listening_sockets import select_listening
-from kube.cri.programs.network import Address, Backend, HostRecord, to_pod_port
+from kube.cri.programs.network import Address, HostRecord, PortBackend, to_pod_port
 from kube.cri.programs.ports import LOOPBACK, find_bind_error
 from kube.cri.programs.running import ProgramPod
 from kube.health.ledger import START_SECONDS
@@ -30,7 +30,7 @@ class HookRoutes:
         view: ClusterView,
         listeners: Listeners,
         resolver: Resolver,
-        find_backend: Callable[[ProgramPod, int], Awaitable[Backend | None]],
+        find_backend: Callable[[ProgramPod, int], Awaitable[PortBackend | None]],
         real_nodes: RealNodeNetworkAccess,
     ) -> None:
         self._find_backend = find_backend

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
 
-from kube.actors.network.programs.faults import Flow, ListenerFaults, LocalNodes
+from kube.actors.network.programs.faults import ListenerFaults, LocalNodes, TrafficFlow
 from kube.actors.network.programs.gates import ListenerGates
 from kube.actors.network.programs.hook_routes import HookRoutes
 from kube.actors.network.programs.listeners import Listener, ListenerKey, Listeners
@@ -27,7 +27,7 @@ from kube.apimachinery.labels import matches_if_selector_is_valid
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
-from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
+from kube.cri.programs.network import Address, HostRecord, LoopbackNetwork, to_pod_port
 from kube.cri.programs.peers import PeerDirectory
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.running import ProgramPod
@@ -62,7 +62,7 @@ class ServiceListenerActor(Actor[ObjectChanged]):
             self._network.apply_change(message)
 
 
-class LoopbackServiceNetwork(PodNetwork):
+class LoopbackServiceNetwork(LoopbackNetwork):
     """Opens a listener for each client, name and port at its first use."""
 
     def __init__(
@@ -181,13 +181,13 @@ class LoopbackServiceNetwork(PodNetwork):
         self.ensure_watching()
         return self._listeners.ensure(None, ListenerKey(NODES, node_port), (LOOPBACK, host_port)).address[1]
 
-    def _list_expected_flows(self) -> Iterator[Flow]:
+    def _list_expected_flows(self) -> Iterator[TrafficFlow]:
         """Leaves out the variables of Services that no pod has connected to."""
         yield from self._peers.list_direct_flows()
         for key, listener in self._listeners.by_key.items():
             if listener.is_used or key.ip:
                 for ip, _ in self._view.routes.find_route(key.name, key.port).endpoints:
-                    yield from (Flow(listener.clients, pod) for pod in self._pods_by_ip.get(ip, ()))
+                    yield from (TrafficFlow(listener.clients, pod) for pod in self._pods_by_ip.get(ip, ()))
 
     async def list_unsupported(self, pod: Pod) -> Sequence[str]:
         return [

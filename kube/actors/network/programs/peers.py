@@ -6,7 +6,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
-from kube.actors.network.programs.faults import Flow
+from kube.actors.network.programs.faults import TrafficFlow
 from kube.actors.network.programs.listeners import ListenerKey, Listeners
 from kube.actors.network.programs.lookups import API_SERVICE, Resolver
 from kube.actors.network.programs.variables import list_variable_listeners, to_service_port
@@ -33,7 +33,7 @@ class PeerLinks:
         listeners: Listeners,
         resolver: Resolver,
         fixed_ports: Mapping[int, ProgramPod],
-        check_flows: Callable[[tuple[Flow, ...]], None],
+        check_flows: Callable[[tuple[TrafficFlow, ...]], None],
     ) -> None:
         self._view = view
         self._listeners = listeners
@@ -81,12 +81,12 @@ class PeerLinks:
                 return each.key.name
         return ""
 
-    def list_direct_flows(self) -> tuple[Flow, ...]:
+    def list_direct_flows(self) -> tuple[TrafficFlow, ...]:
         flows = []
         for key, clients in self._direct_clients.items():
             direct = frozenset(each for each in clients if key not in self._relayed.get(each, ()))
             if direct and key.port in self._fixed_ports:
-                flows.append(Flow(direct, self._fixed_ports[key.port], key.port))
+                flows.append(TrafficFlow(direct, self._fixed_ports[key.port], key.port))
         return tuple(flows)
 
     def hand_over_port(self, server: ProgramPod, port: int) -> set[str]:

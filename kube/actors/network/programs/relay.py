@@ -4,12 +4,12 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from kube.actors.network.loopback_ports import RealNodeNetworkAccess
-from kube.actors.network.programs.faults import Flow, ListenerFaults
+from kube.actors.network.programs.faults import ListenerFaults, TrafficFlow
 from kube.actors.network.programs.listeners import Listener
 from kube.actors.network.programs.refusals import explain_refusal, log_refusal
 from kube.actors.network.programs.view import ClusterView
 from kube.base.clock import Clock
-from kube.cri.programs.network import Address, Backend
+from kube.cri.programs.network import Address, PortBackend
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.userspace.tcp import ForwardedConnection
@@ -22,7 +22,7 @@ class Relay:
         self,
         view: ClusterView,
         faults: ListenerFaults,
-        find_backend: Callable[[ProgramPod, int], Awaitable[Backend | None]],
+        find_backend: Callable[[ProgramPod, int], Awaitable[PortBackend | None]],
         real_nodes: RealNodeNetworkAccess,
         clock: Clock,
     ) -> None:
@@ -75,7 +75,7 @@ class Relay:
         if len(pods) > 1:  # they have hostNetwork
             listening = [each for each in pods if await self._find_backend(each, port)]
             pod = (listening or pods)[0]
-        self._faults.track(connection, Flow(listener.clients, pod))
+        self._faults.track(connection, TrafficFlow(listener.clients, pod))
         try:
             if self._faults.active and not await connection.wait_for_handshake():
                 return True
@@ -88,7 +88,7 @@ class Relay:
             self._faults.forget(connection)
 
 
-async def _forward_to_backend(connection: ForwardedConnection, backend: Backend) -> bool:
+async def _forward_to_backend(connection: ForwardedConnection, backend: PortBackend) -> bool:
     connections = {} if backend.program is None else backend.program.connections
     connections[connection] = None
     try:

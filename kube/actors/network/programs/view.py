@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Namespace, Node, Pod, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.cri.network.policy_evaluator import PolicyEvaluator
-from kube.cri.network.policy_rules import Peer as PolicyPeer
+from kube.cri.network.policy_rules import PolicyPeer
 from kube.cri.programs.network import Address, find_target_ports
 from kube.cri.programs.running import ProgramPod
 from kube.proxy.server_index import NODES

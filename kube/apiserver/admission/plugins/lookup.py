@@ -6,14 +6,14 @@ from typing import Any, Final
 from kube.apimachinery.errors import ApiError, forbidden, not_found
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.registry.store import Store
-from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.storage.errors import StorageKeyNotFoundError
 from kube.apiserver.storage.interface import IndexFunction
 
 Name = tuple[str, str]
 """A resource's API group and plural name."""
 
-Stores = Mapping[Name, Store]
+Stores = Mapping[Name, RegistryStore]
 
 CREATE: Final[frozenset[Operation]] = frozenset(("CREATE",))
 WRITE: Final[frozenset[Operation]] = frozenset(("CREATE", "UPDATE"))
@@ -30,7 +30,7 @@ _MAX_MEMOIZED: Final = 16_384
 class CachedObjectReader:
     """Reads the objects of one resource from its watch cache. Results are memoized until the watch cache changes."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: RegistryStore) -> None:
         self._storage = store.storage
         self._key = store.storage_key_without_validation
         self._memo = store.storage.memoized_results
@@ -65,7 +65,7 @@ class CachedObjectReader:
         """Returns the object from the store, bypassing the cache, or None."""
         try:
             return (await self._storage.get(self._key(namespace, name))).object
-        except KeyNotFoundError:
+        except StorageKeyNotFoundError:
             return None
 
     async def get_cached_or_live(self, namespace: str, name: str) -> Any:

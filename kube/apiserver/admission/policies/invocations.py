@@ -15,8 +15,8 @@ from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.matching import AdmissionRequestMatcher
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.policies.hooks import Binding, PolicyWithBindings
-from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
-from kube.apiserver.admission.versions import VersionConverter
+from kube.apiserver.admission.policies.params import ParamResolver, PolicyConfigurationError
+from kube.apiserver.admission.versions import EquivalentConverter
 
 _EXCLUDED_API_GROUPS: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
 """The API groups of token and access reviews. Policies skip them, because rejecting them would break the cluster."""
@@ -41,7 +41,7 @@ class MisconfiguredPolicy(Struct, frozen=True):
 
 
 class PolicyInvocationResolver:
-    def __init__(self, parts: AdmissionDependencies, versions: VersionConverter) -> None:
+    def __init__(self, parts: AdmissionDependencies, versions: EquivalentConverter) -> None:
         self._matcher = AdmissionRequestMatcher(CachedObjectReader(parts.stores["", "namespaces"]), versions)
         self._params = ParamResolver(parts.registry)
 
@@ -59,7 +59,7 @@ class PolicyInvocationResolver:
                     continue
                 if hook.policy.spec.param_kind is not None:
                     self._params.resource_for_kind(hook.policy.spec.param_kind)
-            except (ConfigurationError, ApiError) as error:
+            except (PolicyConfigurationError, ApiError) as error:
                 found.append(MisconfiguredPolicy(hook, None, f"failed to configure policy: {error}"))
                 continue
             for binding, constraints in hook.bindings:
@@ -70,7 +70,7 @@ class PolicyInvocationResolver:
                     params = await self._params.find_params(
                         hook.policy.spec.param_kind, spec.param_ref, subject.namespace
                     )
-                except (ConfigurationError, SelectorError, ApiError) as error:
+                except (PolicyConfigurationError, SelectorError, ApiError) as error:
                     found.append(MisconfiguredPolicy(hook, binding, f"failed to configure binding: {error}"))
                     continue
                 found += (PolicyInvocation(hook, binding, resource, each) for each in params)

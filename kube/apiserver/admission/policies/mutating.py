@@ -26,17 +26,17 @@ from kube.apiserver.admission.policies.invocations import (
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.mutator import CompiledMutatingPolicy
 from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
-from kube.apiserver.admission.versions import VersionConverter
+from kube.apiserver.admission.versions import EquivalentConverter
 from kube.base.concurrency.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionPolicy"
 
 
-class Dispatcher:
+class MutatingPolicyDispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = CachedObjectReader(parts.stores[GROUP, "mutatingadmissionpolicybindings"])
         self._hooks = CompiledPolicyCache(CompiledMutatingPolicy)
-        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._versions = EquivalentConverter(parts.registry, parts.authorizer)
         self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "mutating")
         self._clock = parts.clock

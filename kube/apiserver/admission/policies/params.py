@@ -14,7 +14,7 @@ from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.store import find_store
 
 
-class ConfigurationError(Exception):
+class PolicyConfigurationError(Exception):
     """Raised if a misconfigured policy or binding cannot be applied to the request."""
 
 
@@ -28,7 +28,7 @@ class ParamResolver:
         if resource is None:
             group, _, version = kind.api_version.rpartition("/")
             text = f"{group}/{version}, Kind={kind.kind}"
-            raise ConfigurationError(f"failed to find resource referenced by paramKind: '{text}'")
+            raise PolicyConfigurationError(f"failed to find resource referenced by paramKind: '{text}'")
         return resource
 
     async def find_params(
@@ -43,12 +43,12 @@ class ParamResolver:
             return (None,)
         resource = self.resource_for_kind(kind)
         if not resource.namespaced and ref.namespace:
-            raise ConfigurationError(
+            raise PolicyConfigurationError(
                 "paramRef.namespace must not be provided for a cluster-scoped `paramKind`"
             )
         where = (ref.namespace or namespace) if resource.namespaced else ""
         if resource.namespaced and not where:
-            raise ConfigurationError(
+            raise PolicyConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
             )
         objects = CachedObjectReader(find_store(self._registry, resource))
@@ -59,5 +59,7 @@ class ParamResolver:
             selector = from_label_selector(ref.selector)
             found = [each for each in await objects.list(where) if selector.matches(each.metadata.labels)]
         if not found and ref.parameter_not_found_action == "Deny":
-            raise ConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
+            raise PolicyConfigurationError(
+                "no params found for policy binding with `Deny` parameterNotFoundAction"
+            )
         return [json.decode(encode(resource.objects.convert_to_handler_version(each))) for each in found]

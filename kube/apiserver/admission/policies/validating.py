@@ -28,7 +28,7 @@ from kube.apiserver.admission.policies.validator import (
     Denial,
     PolicyValidationOutcome,
 )
-from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
+from kube.apiserver.admission.versions import EquivalentConverter, VersionedAdmissionRequest
 from kube.base.concurrency.offload import offload
 
 _STATUS_CODE_BY_REASON: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
@@ -38,11 +38,11 @@ _MAX_AUDITED_FAILURES: Final = 50
 """The maximum number of failures listed in the audit event of one request."""
 
 
-class Dispatcher:
+class ValidatingPolicyDispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._bindings = CachedObjectReader(parts.stores[GROUP, "validatingadmissionpolicybindings"])
         self._hooks = CompiledPolicyCache(CompiledValidatingPolicy)
-        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._versions = EquivalentConverter(parts.registry, parts.authorizer)
         self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "validating", "enforcement_action")
         self._clock = parts.clock

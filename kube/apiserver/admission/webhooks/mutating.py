@@ -22,7 +22,7 @@ from kube.apiserver.admission.evaluation import choose_cel_executor
 from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_webhooks
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.reinvocation import get_plugin_reinvocation_state
-from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
+from kube.apiserver.admission.versions import EquivalentConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
 from kube.apiserver.admission.webhooks.hooks import (
     Configuration,
@@ -37,10 +37,10 @@ _MUTATION_ANNOTATION_PREFIX: Final = "mutation.webhook.admission.k8s.io/"
 _PATCH_ANNOTATION_PREFIX: Final = "patch.webhook.admission.k8s.io/"
 
 
-class Dispatcher:
+class MutatingWebhookDispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._hooks = WebhookConfigurationCache()
-        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._versions = EquivalentConverter(parts.registry, parts.authorizer)
         self._matcher = AdmissionRequestMatcher(
             CachedObjectReader(parts.stores["", "namespaces"]), self._versions
         )

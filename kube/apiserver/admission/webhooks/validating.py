@@ -10,7 +10,7 @@ from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_cel_executor
 from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_webhooks
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
-from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
+from kube.apiserver.admission.versions import EquivalentConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
 from kube.apiserver.admission.webhooks.hooks import (
     Configuration,
@@ -22,10 +22,10 @@ from kube.base.unpatched import asyncio
 _FAILED_OPEN_ANNOTATION_PREFIX: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 
 
-class Dispatcher:
+class ValidatingWebhookDispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._hooks = WebhookConfigurationCache()
-        self._versions = VersionConverter(parts.registry, parts.authorizer)
+        self._versions = EquivalentConverter(parts.registry, parts.authorizer)
         self._matcher = AdmissionRequestMatcher(
             CachedObjectReader(parts.stores["", "namespaces"]), self._versions
         )

@@ -22,7 +22,7 @@ from kube.apiserver.http.messages import HandlerResponse, HttpRequest, HttpRespo
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.registry.pods.streams import PodStream
 from kube.base.on_demand import LazyModule
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run
 
@@ -48,7 +48,9 @@ class PodConnectHandler:
         self._ports = ports
         self._find_kubelet = find_kubelet
         self._remote = remote
-        self._handlers: dict[str, Callable[[HttpRequest, Request, UserInfo], Awaitable[HandlerResponse]]] = {
+        self._handlers: dict[
+            str, Callable[[HttpRequest, ApiRequest, UserInfo], Awaitable[HandlerResponse]]
+        ] = {
             "attach": self._serve_attach,
             "exec": self._serve_exec,
             "log": self._serve_log,
@@ -67,7 +69,7 @@ class PodConnectHandler:
         # With this feature gate, even a WebSocket's GET request needs `create` permission, because a command
         # run in a pod can change anything.
         needs_create = "AuthorizePodWebsocketUpgradeCreatePermission" in features
-        call = Request(
+        call = ApiRequest(
             verb="get" if info.verb == "get" and not needs_create else "create",
             resource=route.resource,
             namespace=info.namespace,
@@ -83,7 +85,7 @@ class PodConnectHandler:
             return refusal
         return await handler(request, call, user)
 
-    async def _serve_log(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
+    async def _serve_log(self, request: HttpRequest, call: ApiRequest, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodLogOptions, request.query)
         found: PodStream | None = await self._backend.connect(
             replace(call, verb="get", body=options), user, observation=request.observation
@@ -97,7 +99,7 @@ class PodConnectHandler:
             request, kubelet.container_logs(found.namespace, found.name, found.container, options)
         )
 
-    async def _serve_exec(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
+    async def _serve_exec(self, request: HttpRequest, call: ApiRequest, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodExecOptions, request.query)
 
         def start_exec(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
@@ -105,7 +107,7 @@ class PodConnectHandler:
 
         return await self._serve_remote_command(request, replace(call, body=options), user, start_exec)
 
-    async def _serve_attach(self, request: HttpRequest, call: Request, user: UserInfo) -> HandlerResponse:
+    async def _serve_attach(self, request: HttpRequest, call: ApiRequest, user: UserInfo) -> HandlerResponse:
         options = parse_parameters(PodAttachOptions, request.query)
 
         def start_attach(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
@@ -116,7 +118,7 @@ class PodConnectHandler:
     async def _serve_remote_command(
         self,
         request: HttpRequest,
-        call: Request,
+        call: ApiRequest,
         user: UserInfo,
         open_: Callable[[KubeletStreamingAPI, PodStream], Run],
     ) -> HandlerResponse:
@@ -128,7 +130,7 @@ class PodConnectHandler:
         return streams.serve_remote_command(request, call.body, lambda: open_(kubelet, found))
 
     async def _serve_port_forward(
-        self, request: HttpRequest, call: Request, user: UserInfo
+        self, request: HttpRequest, call: ApiRequest, user: UserInfo
     ) -> HandlerResponse:
         options = parse_parameters(PodPortForwardOptions, request.query)
         found: PodStream = await self._backend.connect(
@@ -144,7 +146,7 @@ class PodConnectHandler:
         return streams.serve_port_forward(request, options.ports, connect, found.name)
 
     async def _serve_proxy(
-        self, request: HttpRequest, info: RequestInfo, call: Request, user: UserInfo
+        self, request: HttpRequest, info: RequestInfo, call: ApiRequest, user: UserInfo
     ) -> HandlerResponse:
         path = "".join(f"/{part}" for part in info.rest)
         if info.path.endswith("/") and not path.endswith("/"):

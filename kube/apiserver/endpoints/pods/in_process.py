@@ -15,7 +15,7 @@ from kube.apiserver.registry.pods.streams import PodStream
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.streams import open_connection, write_and_drain, write_eof
 from kube.base.unpatched import asyncio
-from kube.client.interface import Request
+from kube.client.interface import ApiRequest
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ class LocalPodStreams:
         self._find_kubelet = find_kubelet
         self._remote = remote
 
-    async def logs(self, request: Request) -> AsyncGenerator[bytes, None]:
+    async def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
         found: PodStream | None = await self._backend.connect(request, self._user)
         if found is None:
             return
@@ -53,7 +53,7 @@ class LocalPodStreams:
             async for piece in pieces:
                 yield piece
 
-    async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
+    async def exec(self, request: ApiRequest, stdin: bytes) -> tuple[int, bytes, bytes]:
         found: PodStream = await self._backend.connect(request, self._user)
         terminal = _BufferedTerminal(stdin)
         try:
@@ -67,7 +67,7 @@ class LocalPodStreams:
         return code, bytes(terminal.stdout), bytes(terminal.stderr)
 
     async def forward_port(
-        self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, request: ApiRequest, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         found: PodStream = await self._backend.connect(request, self._user)
         [port] = found.options.ports

@@ -24,7 +24,7 @@ from kube.apiserver.authorization.interface import (
 )
 from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.review_selectors import selectors_to_strings, validate_selectors
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 
 GROUP: Final = "authorization.k8s.io"
@@ -46,12 +46,12 @@ class SubjectAccessReviewHandler(CreateOnlyRestHandler):
         self._authorizer = authorizer
         self._offload = offload
 
-    async def validate_body(self, ctx: Context, obj: Any) -> Any:
+    async def validate_body(self, ctx: RequestContext, obj: Any) -> Any:
         obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_review, obj)
         return obj
 
-    async def create(self, _: Context, obj: Any) -> ObjectResult:
+    async def create(self, _: RequestContext, obj: Any) -> ObjectResult:
         return await self._evaluate_review(obj, _user_from_spec(obj.spec), obj.spec)
 
     async def _evaluate_review(
@@ -72,7 +72,7 @@ class LocalSubjectAccessReviewHandler(SubjectAccessReviewHandler):
     """Serves LocalSubjectAccessReviews, which check a user's access within one namespace."""
 
     async def validate_body(
-        self, ctx: Context, obj: v1.LocalSubjectAccessReview
+        self, ctx: RequestContext, obj: v1.LocalSubjectAccessReview
     ) -> v1.LocalSubjectAccessReview:
         obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_local_review, obj)
@@ -87,13 +87,13 @@ class SelfSubjectAccessReviews(SubjectAccessReviewHandler):
     """Serves SelfSubjectAccessReviews, which check the caller's own access."""
 
     async def validate_body(
-        self, ctx: Context, obj: v1.SelfSubjectAccessReview
+        self, ctx: RequestContext, obj: v1.SelfSubjectAccessReview
     ) -> v1.SelfSubjectAccessReview:
         obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_self_review, obj)
         return obj
 
-    async def create(self, ctx: Context, obj: v1.SelfSubjectAccessReview) -> ObjectResult:
+    async def create(self, ctx: RequestContext, obj: v1.SelfSubjectAccessReview) -> ObjectResult:
         return await self._evaluate_review(obj, ctx.user, _spec_from_self_review(obj))
 
 
@@ -106,12 +106,14 @@ class SelfSubjectRulesReviews(CreateOnlyRestHandler):
         self._rules = rules
         self._gap = gap
 
-    async def validate_body(self, _: Context, obj: v1.SelfSubjectRulesReview) -> v1.SelfSubjectRulesReview:
+    async def validate_body(
+        self, _: RequestContext, obj: v1.SelfSubjectRulesReview
+    ) -> v1.SelfSubjectRulesReview:
         if not obj.spec.namespace:
             raise bad_request("no namespace on request")
         return obj
 
-    async def create(self, ctx: Context, obj: v1.SelfSubjectRulesReview) -> ObjectResult:
+    async def create(self, ctx: RequestContext, obj: v1.SelfSubjectRulesReview) -> ObjectResult:
         found = self._rules.rules_for(ctx.user, obj.spec.namespace)
         error = aggregate_error_messages(filter(None, (self._gap(ctx.user), found.error)))
         status = v1.SubjectRulesReviewStatus(
@@ -144,7 +146,7 @@ def build_access_review_handlers(
     }
 
 
-def _drop_disabled_selectors(ctx: Context, review: Any) -> Any:
+def _drop_disabled_selectors(ctx: RequestContext, review: Any) -> Any:
     asked = review.spec.resource_attributes
     if asked is None or "AuthorizeWithSelectors" in ctx.features:
         return review

@@ -21,22 +21,24 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.authorization.signers import is_authorized_for_signer
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 
 Conditions = tuple[CertificateSigningRequestCondition, ...]
 
 _APPROVAL_CONDITION_TYPES: Final = ("Approved", "Denied")
 
 
-class CertificateStrategy(Strategy):
-    def prepare_for_create(self, ctx: Context, obj: CertificateSigningRequest) -> CertificateSigningRequest:
+class CertificateStrategy(RegistryStrategy):
+    def prepare_for_create(
+        self, ctx: RequestContext, obj: CertificateSigningRequest
+    ) -> CertificateSigningRequest:
         user = ctx.user
         spec = replace(obj.spec, username=user.username, uid=user.uid, groups=user.groups, extra=user.extra)
         return replace(obj, spec=spec, status=CertificateSigningRequestStatus())
 
     def prepare_for_update(
-        self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
+        self, ctx: RequestContext, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
         """Updates can change only the metadata."""
         return replace(new, spec=old.spec, status=old.status)
@@ -46,7 +48,7 @@ class CertificateStatusStrategy(StatusStrategy):
     """Lets signers update the status, except the Approved and Denied conditions."""
 
     def prepare_for_update(
-        self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
+        self, ctx: RequestContext, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
         conditions = new.status.conditions
         for decision in _APPROVAL_CONDITION_TYPES:
@@ -61,7 +63,7 @@ class CertificateApprovalStrategy(StatusStrategy):
     subresource: ClassVar[str] = "approval"
 
     def prepare_for_update(
-        self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
+        self, ctx: RequestContext, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
         conditions = _fill_condition_timestamps(new.status.conditions, old, time_from_unix_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(old.status, conditions=conditions))
@@ -70,11 +72,11 @@ class CertificateApprovalStrategy(StatusStrategy):
 class PodCertificateStatusStrategy(StatusStrategy):
     """Lets only the signer that a PodCertificateRequest names answer it."""
 
-    def __init__(self, parent: Strategy, authorizer: Authorizer) -> None:
+    def __init__(self, parent: RegistryStrategy, authorizer: Authorizer) -> None:
         super().__init__(parent)
         self._authorizer = authorizer
 
-    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: RequestContext, new: Any, old: Any) -> None:
         if old is None or new.status == old.status:
             return
         signer = old.spec.signer_name
@@ -82,7 +84,7 @@ class PodCertificateStatusStrategy(StatusStrategy):
             why = f'User {quote(ctx.user.username)} is not permitted to "sign" for signer {quote(signer)}'
             raise self.forbid_spec_field(old, "signerName", why)
 
-    def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
+    def validate_update(self, ctx: RequestContext, new: Any, old: Any) -> list[FieldError]:
         return collect_errors(partial(validate_status_update, now=ctx.now), new, old, features=ctx.features)
 
 

@@ -25,9 +25,9 @@ from kube.apiserver.authorization.interface import (
     retry_while_authorization_pending,
 )
 from kube.apiserver.authorization.rbac import GROUP, RbacPolicy
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 ALL: Final = "*"
 _CLUSTER_ADMIN_RULES: Final = (
@@ -49,7 +49,7 @@ class EscalationGuard:
         self._rules = rules
 
     async def confirm_no_escalation(
-        self, ctx: Context, obj: AnyRole | AnyBinding, roles: Mapping[str, Store]
+        self, ctx: RequestContext, obj: AnyRole | AnyBinding, roles: Mapping[str, RegistryStore]
     ) -> None:
         """Raises ApiError 403 if the user lacks a permission being granted, or 404 if the referenced role
         does not exist.
@@ -63,7 +63,7 @@ class EscalationGuard:
                 ctx, obj, roles["Role" if obj.role_ref.kind == "Role" else "ClusterRole"]
             )
 
-    async def _check_role_escalation(self, ctx: Context, role: AnyRole) -> None:
+    async def _check_role_escalation(self, ctx: RequestContext, role: AnyRole) -> None:
         if await self._is_authorized(ctx, "escalate", ctx.resource.plural, ctx.name):
             return
         self._require_user_has_permissions(ctx, role.metadata.name, role.rules)
@@ -72,7 +72,9 @@ class EscalationGuard:
             why = "must have cluster-admin privileges to use the aggregationRule"
             raise self._forbidden_error(ctx, role.metadata.name, why)
 
-    async def _check_binding_escalation(self, ctx: Context, binding: AnyBinding, roles: Store) -> None:
+    async def _check_binding_escalation(
+        self, ctx: RequestContext, binding: AnyBinding, roles: RegistryStore
+    ) -> None:
         name = binding.role_ref.name
         if await self._is_authorized(ctx, "bind", roles.resource.plural, name):
             return
@@ -87,7 +89,7 @@ class EscalationGuard:
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._require_user_has_permissions(ctx, binding.metadata.name, role.rules)
 
-    async def _is_authorized(self, ctx: Context, verb: str, plural: str, name: str) -> bool:
+    async def _is_authorized(self, ctx: RequestContext, verb: str, plural: str, name: str) -> bool:
         asked = Attributes(
             user=ctx.user,
             verb=verb,
@@ -100,7 +102,9 @@ class EscalationGuard:
         verdict = await retry_while_authorization_pending(lambda: self._authorizer.authorize(asked))
         return verdict.decision is Decision.ALLOW
 
-    def _require_user_has_permissions(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:
+    def _require_user_has_permissions(
+        self, ctx: RequestContext, name: str, rules: Sequence[PolicyRule]
+    ) -> None:
         missing = self._find_missing_rules(ctx, rules)
         if missing:
             user = ctx.user
@@ -111,7 +115,7 @@ class EscalationGuard:
             )
             raise with_error_source(self._forbidden_error(ctx, name, why), "escalation")
 
-    def _find_missing_rules(self, ctx: Context, rules: Sequence[PolicyRule]) -> list[PolicyRule]:
+    def _find_missing_rules(self, ctx: RequestContext, rules: Sequence[PolicyRule]) -> list[PolicyRule]:
         held = self._rules.rules_for(ctx.user, ctx.namespace)
         owned = [
             PolicyRule(verbs=verbs, api_groups=groups, resources=resources, resource_names=names)
@@ -121,7 +125,7 @@ class EscalationGuard:
         return compact_rules(find_uncovered_rules(owned, rules))
 
     @staticmethod
-    def _forbidden_error(ctx: Context, name: str, why: str) -> ApiError:
+    def _forbidden_error(ctx: RequestContext, name: str, why: str) -> ApiError:
         return forbidden(GroupResource(GROUP, ctx.resource.plural), name, why)
 
 
@@ -203,16 +207,18 @@ def format_rule(rule: PolicyRule) -> str:
     return "{" + ", ".join(f"{name}:{quote_all(values)}" for name, values in fields if values) + "}"
 
 
-class EscalationCheckStrategy(Strategy):
+class EscalationCheckStrategy(RegistryStrategy):
     """The strategy for roles and bindings, which checks for escalation. ``roles`` maps Role and ClusterRole
     to their stores.
     """
 
-    def __init__(self, resource: Resource, guard: EscalationGuard, roles: Mapping[str, Store]) -> None:
+    def __init__(
+        self, resource: Resource, guard: EscalationGuard, roles: Mapping[str, RegistryStore]
+    ) -> None:
         super().__init__(resource)
         self._guard = guard
         self._roles = roles
 
-    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: RequestContext, new: Any, old: Any) -> None:
         if old is None or not only_changes_gc_fields(new, old):
             await self._guard.confirm_no_escalation(ctx, new, self._roles)

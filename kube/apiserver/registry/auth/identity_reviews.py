@@ -14,7 +14,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication.interface import InvalidCredentialsError, with_authenticated_group
 from kube.apiserver.authentication.tokens import BearerAuthenticator
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 
 GROUP: Final = "authentication.k8s.io"
@@ -30,7 +30,7 @@ class TokenReviewHandler(CreateOnlyRestHandler):
     def __init__(self, tokens: BearerAuthenticator) -> None:
         self._tokens = tokens
 
-    async def validate_body(self, ctx: Context, obj: v1.TokenReview) -> v1.TokenReview:
+    async def validate_body(self, ctx: RequestContext, obj: v1.TokenReview) -> v1.TokenReview:
         if ctx.namespace:
             raise bad_request(f"namespace is not allowed on this type: {ctx.namespace}")
         if not obj.spec.token:
@@ -41,7 +41,7 @@ class TokenReviewHandler(CreateOnlyRestHandler):
             )
         return obj
 
-    async def create(self, _: Context, obj: v1.TokenReview) -> ObjectResult:
+    async def create(self, _: RequestContext, obj: v1.TokenReview) -> ObjectResult:
         status = await self._review_token(obj.spec.token, obj.spec.audiences or self._tokens.audiences)
         return ObjectResult(replace(obj, status=status), created=True)
 
@@ -57,7 +57,7 @@ class TokenReviewHandler(CreateOnlyRestHandler):
 class SelfSubjectReviews(CreateOnlyRestHandler):
     """Serves SelfSubjectReviews, which return the caller's user info."""
 
-    async def create(self, ctx: Context, _: v1.SelfSubjectReview) -> ObjectResult:
+    async def create(self, ctx: RequestContext, _: v1.SelfSubjectReview) -> ObjectResult:
         meta = ObjectMeta(creation_timestamp=time_from_unix_seconds(ctx.now))
         status = v1.SelfSubjectReviewStatus(user_info=ctx.user)
         return ObjectResult(v1.SelfSubjectReview(metadata=meta, status=status), created=True)

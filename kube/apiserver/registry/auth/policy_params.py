@@ -19,14 +19,14 @@ from kube.apiserver.authorization.interface import (
     Decision,
     retry_while_authorization_pending,
 )
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import Registry
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.storage.errors import KeyNotFoundError
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy
+from kube.apiserver.storage.errors import StorageKeyNotFoundError
 
 
-class _ParamAccessStrategy(Strategy):
+class _ParamAccessStrategy(RegistryStrategy):
     def __init__(self, resource: Resource, authorizer: Authorizer, registry: Registry) -> None:
         super().__init__(resource)
         self._authorizer = authorizer
@@ -50,7 +50,7 @@ class _ParamAccessStrategy(Strategy):
 
 
 class PolicyStrategy(_ParamAccessStrategy):
-    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: RequestContext, new: Any, old: Any) -> None:
         kind = new.spec.param_kind
         if kind is None or (old is not None and old.spec.param_kind == kind):
             return
@@ -65,12 +65,12 @@ class PolicyStrategy(_ParamAccessStrategy):
 
 class PolicyBindingStrategy(_ParamAccessStrategy):
     def __init__(
-        self, resource: Resource, authorizer: Authorizer, registry: Registry, policies: Store
+        self, resource: Resource, authorizer: Authorizer, registry: Registry, policies: RegistryStore
     ) -> None:
         super().__init__(resource, authorizer, registry)
         self._policies = policies
 
-    async def check_permissions(self, ctx: Context, new: Any, old: Any) -> None:
+    async def check_permissions(self, ctx: RequestContext, new: Any, old: Any) -> None:
         ref, name = new.spec.param_ref, new.spec.policy_name
         if ref is None or (old is not None and (old.spec.param_ref, old.spec.policy_name) == (ref, name)):
             return
@@ -93,7 +93,7 @@ class PolicyBindingStrategy(_ParamAccessStrategy):
             entry = await self._policies.storage.get(
                 self._policies.storage_key_without_validation("", policy)
             )
-        except KeyNotFoundError:
+        except StorageKeyNotFoundError:
             return None, f"unable to get policy {policy}"
         stored: Any = entry.object
         kind = stored.spec.param_kind

@@ -100,7 +100,7 @@ def _format_field_requirements(requirements: Sequence[AnyRequirement]) -> tuple[
         for each in requirements
         if each.operator in ("In", "NotIn") and len(each.values) == 1
     )
-    return str(fields.Selector(known)), len(known) == len(requirements)
+    return str(fields.FieldSelector(known)), len(known) == len(requirements)
 
 
 def _format_label_requirements(requirements: Sequence[AnyRequirement]) -> tuple[str, bool]:

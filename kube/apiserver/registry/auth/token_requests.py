@@ -29,14 +29,14 @@ from kube.apiserver.authentication.interface import service_account_user
 from kube.apiserver.authentication.service_account_claims import (
     ATTESTED_GROUPS,
     POD_TOKEN_SECONDS,
-    Reference,
+    ClaimReference,
     TokenBinding,
     TokenIssuer,
 )
 from kube.apiserver.authorization.interface import Attributes, Authorizer, authorize_or_raise
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_TOKEN_LIFETIME: Final = 365 * 86400
@@ -54,13 +54,13 @@ class TokenRest(CreateOnlyRestHandler):
     """Serves TokenRequests. ``store_of`` looks up a registry store by group and resource."""
 
     def __init__(
-        self, issuer: TokenIssuer, store_of: Callable[[str, str], Store], authorizer: Authorizer
+        self, issuer: TokenIssuer, store_of: Callable[[str, str], RegistryStore], authorizer: Authorizer
     ) -> None:
         self._authorizer = authorizer
         self._issuer = issuer
         self._store_of = store_of
 
-    async def validate_body(self, ctx: Context, request: TokenRequest) -> TokenRequest:
+    async def validate_body(self, ctx: RequestContext, request: TokenRequest) -> TokenRequest:
         """Validates the request and fills in its service account's identity. Raises ApiError 404 if the
         account is missing, or 409 on a UID mismatch.
         """
@@ -95,11 +95,11 @@ class TokenRest(CreateOnlyRestHandler):
             raise invalid_object(KIND, "", field.errors)
         return replace(request, metadata=meta, spec=spec, status=TokenRequestStatus())
 
-    async def create(self, ctx: Context, request: TokenRequest) -> ObjectResult:
+    async def create(self, ctx: RequestContext, request: TokenRequest) -> ObjectResult:
         """Issues the token. Raises ApiError 404 if the bound object is missing, or 409 on a UID mismatch."""
         spec, longest = request.spec, self._issuer.max_seconds
         audiences, seconds = spec.audiences, spec.expiration_seconds or 0
-        account = Reference.from_metadata(request.metadata)
+        account = ClaimReference.from_metadata(request.metadata)
         if _is_bound_to_webhook(spec) and "1.37" in ctx.features:
             binding = await self._resolve_webhook_binding(ctx, account, spec)
             seconds = min(seconds, _WEBHOOK_TOKEN_SECONDS)
@@ -121,7 +121,7 @@ class TokenRest(CreateOnlyRestHandler):
         )
         return ObjectResult(replace(request, status=status), created=True)
 
-    async def _get_object(self, ctx: Context, plural: str, name: str, group: str = "") -> Any:
+    async def _get_object(self, ctx: RequestContext, plural: str, name: str, group: str = "") -> Any:
         """Returns the named object, from the request's namespace if it is namespaced. Raises ApiError (404)."""
         store = self._store_of(group, plural)
         namespace = ctx.namespace if store.resource.namespaced else ""
@@ -129,7 +129,7 @@ class TokenRest(CreateOnlyRestHandler):
         return (await store.get(inner)).object
 
     async def _resolve_token_binding(
-        self, ctx: Context, account: Reference, wanted: BoundObjectReference | None
+        self, ctx: RequestContext, account: ClaimReference, wanted: BoundObjectReference | None
     ) -> TokenBinding:
         binding = TokenBinding(namespace=ctx.namespace, serviceaccount=account)
         if wanted is None:
@@ -140,7 +140,7 @@ class TokenRest(CreateOnlyRestHandler):
             shown = f"{group}/{version}, Kind={wanted.kind}"
             raise bad_request(f"cannot bind token to object of type {shown}")
         found = await self._get_object(ctx, plural, wanted.name)
-        node: Reference | None = None
+        node: ClaimReference | None = None
         if isinstance(found, Pod):
             if found.spec.service_account_name != ctx.name:
                 raise bad_request(
@@ -149,11 +149,11 @@ class TokenRest(CreateOnlyRestHandler):
                 )
             node = await self._get_node_reference(ctx, found.spec.node_name)
         _check_bound_uid(wanted, found.metadata.uid)
-        bound = {"node": node, wanted.kind.lower(): Reference.from_metadata(found.metadata)}
+        bound = {"node": node, wanted.kind.lower(): ClaimReference.from_metadata(found.metadata)}
         return replace(binding, **bound)
 
     async def _resolve_webhook_binding(
-        self, ctx: Context, account: Reference, spec: TokenRequestSpec
+        self, ctx: RequestContext, account: ClaimReference, spec: TokenRequestSpec
     ) -> TokenBinding:
         wanted, audience, group = (
             spec.bound_object_ref,
@@ -192,18 +192,18 @@ class TokenRest(CreateOnlyRestHandler):
         binding = TokenBinding(
             namespace=ctx.namespace, serviceaccount=account, attestations=dict(spec.attestations)
         )
-        return replace(binding, **{wanted.kind.lower(): Reference.from_metadata(found.metadata)})
+        return replace(binding, **{wanted.kind.lower(): ClaimReference.from_metadata(found.metadata)})
 
-    async def _get_node_reference(self, ctx: Context, name: str) -> Reference | None:
+    async def _get_node_reference(self, ctx: RequestContext, name: str) -> ClaimReference | None:
         """Returns a reference to a pod's node. It has no UID if the Node has been deleted."""
         if not name:
             return None
         try:
-            return Reference.from_metadata((await self._get_object(ctx, "nodes", name)).metadata)
+            return ClaimReference.from_metadata((await self._get_object(ctx, "nodes", name)).metadata)
         except ApiError as error:
             if not is_not_found(error):
                 raise
-            return Reference(name)
+            return ClaimReference(name)
 
 
 def _is_bound_to_webhook(spec: TokenRequestSpec) -> bool:

@@ -22,14 +22,18 @@ from kube.apiserver.authorization.interface import (
     build_forbidden_error,
     retry_while_authorization_pending,
 )
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 
 _ASSOCIATED_NODE_VERB_PREFIX: Final = "associated-node:"
 _ARBITRARY_NODE_VERB_PREFIX: Final = "arbitrary-node:"
 
 
 async def authorize_status_update(
-    ctx: Context, authorizer: Authorizer, new: ResourceClaimStatus, old: ResourceClaimStatus, field: Field
+    ctx: RequestContext,
+    authorizer: Authorizer,
+    new: ResourceClaimStatus,
+    old: ResourceClaimStatus,
+    field: Field,
 ) -> None:
     """Adds an error to ``field``, the path of the status, for each permission that the user lacks."""
     asked = Attributes(
@@ -88,7 +92,7 @@ def drivers_with_changed_device_status(
     return sorted({driver for driver, *_ in differing})
 
 
-def _is_caller_on_allocated_node(ctx: Context, allocation: AllocationResult) -> bool:
+def _is_caller_on_allocated_node(ctx: RequestContext, allocation: AllocationResult) -> bool:
     """Returns whether the user is a service account whose pod runs on the single node that the allocation selects."""
     node = _single_selected_node(allocation.node_selector)
     is_account = ctx.user.username.startswith(SERVICE_ACCOUNT_PREFIX)

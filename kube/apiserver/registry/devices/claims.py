@@ -21,10 +21,10 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery.errors import invalid
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authorization.interface import Authorizer
-from kube.apiserver.registry.context import Context, Undo
+from kube.apiserver.registry.context import RequestContext, Undo
 from kube.apiserver.registry.devices.claim_rights import authorize_status_update
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy
 
 ADMIN_ACCESS: Final = "resource.kubernetes.io/admin-access"
 _ADMIN_ACCESS_MESSAGE: Final = (
@@ -32,15 +32,15 @@ _ADMIN_ACCESS_MESSAGE: Final = (
 )
 
 
-class ResourceClaimStrategy(Strategy):
+class ResourceClaimStrategy(RegistryStrategy):
     """The strategy for ResourceClaims and ResourceClaimTemplates."""
 
-    def __init__(self, resource: Resource, namespaces: Store, authorizer: Authorizer) -> None:
+    def __init__(self, resource: Resource, namespaces: RegistryStore, authorizer: Authorizer) -> None:
         super().__init__(resource)
         self._namespaces = namespaces
         self.authorizer = authorizer
 
-    async def begin_create_or_update(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
+    async def begin_create_or_update(self, ctx: RequestContext, new: Any, old: Any, _: Undo) -> Any:
         if old is None:  # Check admin access only on create, because the spec is immutable.
             claim: ResourceClaim | ResourceClaimTemplate = new
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
@@ -52,7 +52,7 @@ class ResourceClaimStrategy(Strategy):
         return new
 
     async def check_admin_access_allowed(
-        self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]
+        self, ctx: RequestContext, obj: Any, field: Field, wanted: Iterable[bool | None]
     ) -> None:
         """Raises ApiError (422) if admin access is requested in a namespace that does not allow it.
         ``wanted`` holds the adminAccess flag of each device request.
@@ -77,7 +77,7 @@ class ResourceClaimStatusStrategy(StatusStrategy):
     parent: ResourceClaimStrategy
 
     async def begin_create_or_update(
-        self, ctx: Context, new: ResourceClaim, old: ResourceClaim, _: Undo
+        self, ctx: RequestContext, new: ResourceClaim, old: ResourceClaim, _: Undo
     ) -> ResourceClaim:
         if old.status.allocation is None and new.status.allocation is not None:
             wanted = (each.admin_access for each in new.status.allocation.devices.results)
@@ -90,18 +90,20 @@ class ResourceClaimStatusStrategy(StatusStrategy):
         return new
 
 
-class TaintedDevicesStrategy(Strategy):
+class TaintedDevicesStrategy(RegistryStrategy):
     """The strategy for ResourceSlices and DeviceTaintRules. A taint's `timeAdded` defaults to the current time."""
 
-    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+    def prepare_for_create(self, ctx: RequestContext, obj: Any) -> Any:
         return super().prepare_for_create(ctx, _default_taint_times(obj, ctx.now))
 
-    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+    def prepare_for_update(self, ctx: RequestContext, new: Any, old: Any) -> Any:
         return super().prepare_for_update(ctx, _default_taint_times(new, ctx.now), old)
 
 
 class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
-    def prepare_for_update(self, ctx: Context, new: DeviceTaintRule, old: DeviceTaintRule) -> DeviceTaintRule:
+    def prepare_for_update(
+        self, ctx: RequestContext, new: DeviceTaintRule, old: DeviceTaintRule
+    ) -> DeviceTaintRule:
         """Resets the taint's `timeAdded` when its effect changes, because toleration periods are measured from it."""
         taint, before = new.spec.taint, old.spec.taint
         if taint.effect != before.effect and taint.time_added == before.time_added:

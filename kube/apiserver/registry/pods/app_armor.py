@@ -12,10 +12,10 @@ from kube.api.warnings.pod_containers import (
     has_container_annotations,
     parse_app_armor_annotation,
 )
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 
 
-def with_app_armor_fields(ctx: Context, pod: Pod, spec: PodSpec) -> PodSpec:
+def with_app_armor_fields(ctx: RequestContext, pod: Pod, spec: PodSpec) -> PodSpec:
     """Returns ``spec`` with AppArmor fields set from the pod's annotations. Warns that the annotations are
     deprecated.
     """
@@ -30,7 +30,7 @@ def with_app_armor_fields(ctx: Context, pod: Pod, spec: PodSpec) -> PodSpec:
     )
 
 
-def _annotation_to_profile_field(ctx: Context, pod: Pod, container: Container) -> Container:
+def _annotation_to_profile_field(ctx: RequestContext, pod: Pod, container: Container) -> Container:
     key = f"{APPARMOR_PREFIX}{container.name}"
     annotation = pod.metadata.annotations.get(key)
     context = container.security_context

@@ -19,9 +19,9 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import with_field
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions, Status
 from kube.apimachinery.time import Time, time_from_unix_seconds
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.rest import CreateOnlyRestHandler, StatusResult
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.base.cache import memoize_recent_calls
 
 _SCHEDULED_CONDITION: Final = PodCondition(type=POD_SCHEDULED, status="True")
@@ -32,10 +32,10 @@ _BINDING_SUCCESS_RESULT: Final = StatusResult(Status(status="Success", code=201)
 class BindingRest(CreateOnlyRestHandler):
     """Serves pod bindings. A Binding has the same name as its pod."""
 
-    def __init__(self, pods: Store) -> None:
+    def __init__(self, pods: RegistryStore) -> None:
         self._pods = pods
 
-    async def validate_body(self, ctx: Context, binding: Binding) -> Binding:
+    async def validate_body(self, ctx: RequestContext, binding: Binding) -> Binding:
         """Validates the Binding. As upstream, an invalid Binding raises ApiError 500."""
         if ctx.name not in ("", binding.metadata.name):
             raise bad_request("name in URL does not match name in Binding object")
@@ -45,7 +45,7 @@ class BindingRest(CreateOnlyRestHandler):
             raise ApiError(500, "", aggregate_error_messages(field.errors))
         return binding
 
-    async def create(self, ctx: Context, binding: Binding) -> StatusResult:
+    async def create(self, ctx: RequestContext, binding: Binding) -> StatusResult:
         """Assigns the pod to its node. Raises ApiError (409) if it is already assigned, has scheduling gates
         or is being deleted.
         """

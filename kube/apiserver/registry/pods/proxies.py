@@ -16,8 +16,8 @@ from kube.api.types.core_v1 import Pod, Service
 from kube.api.types.discovery_v1 import Endpoint, EndpointSlice
 from kube.apimachinery.errors import ApiError, bad_request, is_not_found, service_unavailable
 from kube.apimachinery.gofmt import quote
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.store import RegistryStore
 
 _SCHEMES: Final = ("", "http", "https")
 
@@ -52,10 +52,10 @@ def split_scheme_name_port(text: str, kind: str) -> _SchemeNamePort:
 
 
 class PodProxyRest:
-    def __init__(self, pods: Store) -> None:
+    def __init__(self, pods: RegistryStore) -> None:
         self._pods = pods
 
-    async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
+    async def connect(self, ctx: RequestContext, _options: object, _path: str) -> ProxyTarget:
         scheme, name, port = split_scheme_name_port(ctx.name, "pod")
         pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
         declared = [each for container in pod.spec.containers for each in container.ports]
@@ -67,12 +67,12 @@ class PodProxyRest:
 
 
 class ServiceProxyRest:
-    def __init__(self, services: Store, slices: Store, pods: Store) -> None:
+    def __init__(self, services: RegistryStore, slices: RegistryStore, pods: RegistryStore) -> None:
         self._services = services
         self._slices = slices.storage
         self._pods = pods
 
-    async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
+    async def connect(self, ctx: RequestContext, _options: object, _path: str) -> ProxyTarget:
         """Picks a random ready pod behind the Service. Raises ApiError 503 if there are no ready pods."""
         scheme, name, port = split_scheme_name_port(ctx.name, "service")
         of_service = replace(ctx, name=name)
@@ -97,7 +97,7 @@ class ServiceProxyRest:
                 return ProxyTarget(scheme or "http", ip, number, ctx.namespace, target.name)
         raise service_unavailable(f"no endpoints available for service {quote(name)}")
 
-    async def _pod_has_ip(self, ctx: Context, name: str, ip: str) -> bool:
+    async def _pod_has_ip(self, ctx: RequestContext, name: str, ip: str) -> bool:
         """Returns whether the IP really belongs to the pod, since users can put any address in an EndpointSlice."""
         try:
             pod: Pod = (await self._pods.get(replace(ctx, name=name))).object
@@ -121,10 +121,10 @@ def _ready_endpoints(
 
 
 class NodeProxyRest:
-    def __init__(self, nodes: Store) -> None:
+    def __init__(self, nodes: RegistryStore) -> None:
         self._nodes = nodes
 
-    async def connect(self, ctx: Context, _options: object, _path: str) -> ProxyTarget:
+    async def connect(self, ctx: RequestContext, _options: object, _path: str) -> ProxyTarget:
         scheme, name, port = split_scheme_name_port(ctx.name, "node")
         node = (await self._nodes.get(replace(ctx, name=name))).object
         own = node.status.daemon_endpoints.kubelet_endpoint.port or KUBELET_PORT

@@ -18,11 +18,11 @@ from kube.api.types.core_v1 import Container, Pod, PodCondition, PodSpec, PodSta
 from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.given_lists import EXPLICIT_EMPTY
 from kube.apiserver.registry.pods.app_armor import with_app_armor_fields
 from kube.apiserver.registry.pods.label_keys import with_label_keys_merged
-from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
+from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, with_generation
 
 _INITIAL_STATUS_BY_QOS: Final = {
     qos: PodStatus(phase=PENDING, qos_class=qos) for qos in ("Guaranteed", "Burstable", "BestEffort")
@@ -35,7 +35,7 @@ _SCHEDULING_GATED_CONDITION: Final = PodCondition(
 )
 
 
-class PodStrategy(Strategy):
+class PodStrategy(RegistryStrategy):
     def __init__(self, resource: Resource, *, has_gangs: bool) -> None:
         """``has_gangs`` says whether the PodGroup API (gang scheduling) is enabled. If not, the
         `schedulingGroup` field is dropped from new pods.
@@ -43,7 +43,7 @@ class PodStrategy(Strategy):
         super().__init__(resource)
         self._has_gangs = has_gangs
 
-    def prepare_for_create(self, ctx: Context, obj: Pod) -> Pod:
+    def prepare_for_create(self, ctx: RequestContext, obj: Pod) -> Pod:
         if obj.spec.resources is not None:
             obj = replace(obj, spec=default_pod_level_resources(obj.spec, ctx.features))
         qos = obj.status.qos_class or compute_pod_qos_with_gates(obj.spec, ctx.features)
@@ -61,7 +61,7 @@ class PodStrategy(Strategy):
             spec = replace(spec, scheduling_group=None)
         return replace(obj, metadata=meta, spec=spec, status=status)
 
-    def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
+    def prepare_for_update(self, ctx: RequestContext, new: Pod, old: Pod) -> Pod:
         if new.status is not old.status:
             new = replace(new, status=old.status)
         # If the update omits spec.resources, as older clients do, keep the old value.
@@ -70,7 +70,7 @@ class PodStrategy(Strategy):
             new = replace(new, spec=replace(new.spec, resources=old.spec.resources))
         return _bump_generation_if_changed(_fix_negative_grace_period(new), old)
 
-    def check_graceful_delete(self, ctx: Context, obj: Pod, options: DeleteOptions) -> int | None:
+    def check_graceful_delete(self, ctx: RequestContext, obj: Pod, options: DeleteOptions) -> int | None:
         """Returns the grace period, which is 0 for a pod that is unscheduled or has finished."""
         if not obj.spec.node_name or obj.status.phase in (FAILED, SUCCEEDED):
             return 0
@@ -99,7 +99,7 @@ def _bump_generation_if_changed(new: Pod, old: Pod) -> Pod:
 
 
 class PodStatusStrategy(StatusStrategy):
-    def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
+    def prepare_for_update(self, ctx: RequestContext, new: Pod, old: Pod) -> Pod:
         """Keeps the old owner references and deletion timestamp. Also keeps the QoS class, observed
         generations and, since 1.37, ResourceClaim statuses if the new status omits them.
         """
@@ -173,7 +173,7 @@ def _reset_metadata_for_status(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
 class EphemeralContainersStrategy(StatusStrategy):
     subresource: ClassVar[str] = "ephemeralcontainers"
 
-    def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
+    def prepare_for_update(self, ctx: RequestContext, new: Pod, old: Pod) -> Pod:
         spec = replace(old.spec, ephemeral_containers=new.spec.ephemeral_containers)
         return _bump_generation_if_changed(
             replace(old, metadata=_reset_metadata_for_status(new.metadata, old.metadata), spec=spec), old
@@ -183,7 +183,7 @@ class EphemeralContainersStrategy(StatusStrategy):
 class ResizeStrategy(StatusStrategy):
     subresource: ClassVar[str] = "resize"
 
-    def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
+    def prepare_for_update(self, ctx: RequestContext, new: Pod, old: Pod) -> Pod:
         """Discards all changes except the resize. Added or removed containers are left for validation to reject."""
         spec = _apply_resize(new.spec, old.spec)
         if spec is None:

@@ -13,8 +13,8 @@ from kube.api.types.core_v1 import Pod, PodLogOptions
 from kube.apimachinery import field
 from kube.apimachinery.errors import bad_request, invalid
 from kube.apimachinery.field import FieldError, Path
-from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.context import RequestContext
+from kube.apiserver.registry.store import RegistryStore
 
 
 class PodStream(msgspec.Struct, frozen=True):
@@ -30,10 +30,10 @@ class PodStream(msgspec.Struct, frozen=True):
 
 
 class LogRest:
-    def __init__(self, pods: Store) -> None:
+    def __init__(self, pods: RegistryStore) -> None:
         self._pods = pods
 
-    async def connect(self, ctx: Context, options: PodLogOptions, _path: str) -> PodStream | None:
+    async def connect(self, ctx: RequestContext, options: PodLogOptions, _path: str) -> PodStream | None:
         """Returns None if the pod has no log, because it is not scheduled yet or only stands for a component."""
         if errors := _log_option_errors(ctx, options):
             raise invalid("PodLogOptions", ctx.name, errors)
@@ -52,10 +52,10 @@ class LogRest:
 class StreamRest:
     """Finds the node and container for an ``exec``, ``attach`` or ``portforward`` request."""
 
-    def __init__(self, pods: Store) -> None:
+    def __init__(self, pods: RegistryStore) -> None:
         self._pods = pods
 
-    async def connect(self, ctx: Context, options: Any, _path: str) -> PodStream:
+    async def connect(self, ctx: RequestContext, options: Any, _path: str) -> PodStream:
         pod = (await self._pods.get(ctx)).object
         container = ""
         if ctx.subresource != "portforward":
@@ -81,7 +81,7 @@ def resolve_container_name(pod: Pod, container: str) -> str:
     return spec.containers[0].name
 
 
-def _log_option_errors(ctx: Context, options: PodLogOptions) -> list[FieldError]:
+def _log_option_errors(ctx: RequestContext, options: PodLogOptions) -> list[FieldError]:
     """Validates the options of a log request, like upstream's ``ValidatePodLogOptions``."""
     errors: list[FieldError] = []
     if options.tail_lines is not None and options.tail_lines < 0:

@@ -12,7 +12,7 @@ import msgspec
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.core_v1 import Service
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, NumberRange
 from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, Storage, StoredEvent, WatchOptions
@@ -109,7 +109,7 @@ class AllocationTransaction:
     write fails.
     """
 
-    def __init__(self, allocator: ServiceAllocator, ctx: Context, service: Service) -> None:
+    def __init__(self, allocator: ServiceAllocator, ctx: RequestContext, service: Service) -> None:
         self._allocator = allocator
         self._ctx = ctx
         self._service = service

@@ -14,10 +14,10 @@ from kube.api.types.networking_v1 import ServiceCIDR
 from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.gofmt import quote
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.services.ip_addresses import build_ip_address, ip_address_name, ip_family
 from kube.apiserver.registry.services.number_allocator import RANGE_FULL_MESSAGE, AllocationError, NumberRange
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Storage
 from kube.store.errors import StoreError
@@ -44,7 +44,11 @@ class IPAllocator:
     uses_ip_address_objects = True
 
     def __init__(
-        self, default: str, addresses: Store, ranges: Storage, prepare: Callable[[], Awaitable[None]] | None
+        self,
+        default: str,
+        addresses: RegistryStore,
+        ranges: Storage,
+        prepare: Callable[[], Awaitable[None]] | None,
     ) -> None:
         self._default = {ip_family(cidr): cidr for cidr in default.split(",")}
         """The default Service CIDR of each IP family. It needs no ServiceCIDR object."""
@@ -55,7 +59,7 @@ class IPAllocator:
         self._prepare = prepare
         """Waits until every existing Service has its IPAddress objects."""
 
-    async def allocate(self, ctx: Context, service: Service, ip: str) -> None:
+    async def allocate(self, ctx: RequestContext, service: Service, ip: str) -> None:
         """Allocate this IP to a Service. Raises AllocationError, ApiError."""
         await self._wait_until_ready()
         if not _ranges_contain(await self._usable_ranges(), ip):
@@ -63,7 +67,7 @@ class IPAllocator:
         if not await self.try_reserve(ctx, service, ip):
             raise AllocationError(IP_ALLOCATED_MESSAGE)
 
-    async def allocate_next(self, ctx: Context, service: Service, family: str) -> str:
+    async def allocate_next(self, ctx: RequestContext, service: Service, family: str) -> str:
         """Allocate any free IP of a family to a Service. Raises AllocationError, ApiError."""
         await self._wait_until_ready()
         addresses = self._addresses
@@ -107,7 +111,7 @@ class IPAllocator:
             await self._prepare()
         await self._addresses.storage.start()
 
-    async def try_reserve(self, ctx: Context, service: Service, ip: str) -> bool:
+    async def try_reserve(self, ctx: RequestContext, service: Service, ip: str) -> bool:
         """Reserves the IP by creating its IPAddress. Returns False if it already exists. Raises InvalidAddressError or ApiError."""
         if not service.metadata.name:
             raise InvalidAddressError(ip)

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 from kube.api.types.core_v1 import Service
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.apiserver.registry.services.ip_addresses import cluster_ips, ip_address_name
 from kube.apiserver.registry.services.ip_allocator import IPAllocator, RangesByFamily, ranges_by_family
-from kube.apiserver.registry.store import Store
+from kube.apiserver.registry.store import RegistryStore
 from kube.apiserver.storage.interface import CACHE_SYNC_LIST_OPTIONS, Storage, StoredEvent, WatchOptions
 
 
@@ -41,16 +41,16 @@ class LegacyIPAllocator(IPAllocator):
 
     uses_ip_address_objects = False
 
-    def __init__(self, default: str, addresses: Store, ranges: Storage, services: Storage) -> None:
+    def __init__(self, default: str, addresses: RegistryStore, ranges: Storage, services: Storage) -> None:
         super().__init__(default, addresses, ranges, None)
         self._services = services
         self._tracker = _ClusterIPTracker()
 
-    async def allocate(self, ctx: Context, service: Service, ip: str) -> None:
+    async def allocate(self, ctx: RequestContext, service: Service, ip: str) -> None:
         await self.dry_run_allocate(ip)  # raises upstream's error if the IP is out of range
         await super().allocate(ctx, service, ip)
 
-    async def try_reserve(self, ctx: Context, service: Service, ip: str) -> bool:  # noqa: ARG002  # required by the base class
+    async def try_reserve(self, ctx: RequestContext, service: Service, ip: str) -> bool:  # noqa: ARG002  # required by the base class
         is_free = ip_address_name(ip) not in self._tracker.allocated
         self._tracker.allocated.add(ip_address_name(ip))
         return is_free

@@ -18,14 +18,14 @@ from kube.apimachinery.errors import invalid as invalid_object
 from kube.apimachinery.field import FieldError, Path, invalid
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apiserver.registry.context import Context, Undo
+from kube.apiserver.registry.context import RequestContext, Undo
 from kube.apiserver.registry.services.allocation import AllocationTransaction, ServiceAllocator
 from kube.apiserver.registry.services.families import default_ip_families
 from kube.apiserver.registry.services.ip_addresses import cluster_ips
 from kube.apiserver.registry.services.ip_allocator import InvalidAddressError
 from kube.apiserver.registry.services.number_allocator import AllocationError
-from kube.apiserver.registry.store import Store
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.store import RegistryStore
+from kube.apiserver.registry.strategy import RegistryStrategy
 from kube.apiserver.storage.errors import StorageError
 from kube.store.errors import StoreError
 
@@ -33,15 +33,15 @@ _PORTS: Final = Path("spec").child("ports")
 _CLUSTER_IPS: Final = Path("spec").child("clusterIPs")
 
 
-class ServiceStrategy(Strategy):
-    def __init__(self, resource: Resource, allocator: ServiceAllocator, endpoints: Store) -> None:
+class ServiceStrategy(RegistryStrategy):
+    def __init__(self, resource: Resource, allocator: ServiceAllocator, endpoints: RegistryStore) -> None:
         super().__init__(resource)
         self._allocator = allocator
         self._endpoints = endpoints
         self.ips = allocator.ips
 
     async def begin_create_or_update(
-        self, ctx: Context, new: Service, old: Service | None, undo: Undo
+        self, ctx: RequestContext, new: Service, old: Service | None, undo: Undo
     ) -> Service:
         """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of range."""
         name = new.metadata.name
@@ -68,23 +68,23 @@ class ServiceStrategy(Strategy):
             spec = replace(spec, internal_traffic_policy=None)
         return replace(new, spec=spec)
 
-    def prepare_for_update(self, ctx: Context, new: Service, old: Service) -> Service:
+    def prepare_for_update(self, ctx: RequestContext, new: Service, old: Service) -> Service:
         new = super().prepare_for_update(ctx, new, old)
         if new.spec.type != services.LOAD_BALANCER and new.status.load_balancer.ingress:
             new = replace(new, status=replace(new.status, load_balancer=LoadBalancerStatus()))
         spec = _without_type_dependent_fields(new.spec, old.spec)
         return new if spec is new.spec else replace(new, spec=spec)
 
-    async def after_update(self, _: Context, new: Service, old: Service) -> None:
+    async def after_update(self, _: RequestContext, new: Service, old: Service) -> None:
         """Releases the cluster IPs that the Service no longer uses."""
         for ip in cluster_ips(old):
             if ip not in cluster_ips(new):
                 await self.ips.release(ip)
 
-    async def after_delete(self, ctx: Context, obj: Service) -> None:
+    async def after_delete(self, ctx: RequestContext, obj: Service) -> None:
         """Releases the cluster IPs and deletes the Service's Endpoints, even if a user created them."""
         meta, endpoints = obj.metadata, self._endpoints
-        request = Context(
+        request = RequestContext(
             ctx.user, endpoints.resource, ctx.now, ctx.chance, namespace=meta.namespace, name=meta.name
         )
         # Errors are ignored, because the endpoints controller also deletes the Endpoints of a deleted

@@ -17,7 +17,7 @@ _CACHE_SECONDS = 1.0
 _MAX_CACHED_RESPONSES = 1024
 
 
-class Node:
+class NodeClient:
     """Methods block, and raise OSError. Each request has its own connection, so threads and forks need no lock."""
 
     def __init__(self, key: str) -> None:

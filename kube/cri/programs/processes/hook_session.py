@@ -5,7 +5,7 @@ from typing import Final
 
 from kube.cri.programs.control import Methods
 from kube.cri.programs.listening_sockets import select_listening
-from kube.cri.programs.network import Address, HostRecord, PodNetwork, to_pod_port
+from kube.cri.programs.network import Address, HostRecord, LoopbackNetwork, to_pod_port
 from kube.cri.programs.output import ProgramOutput
 from kube.cri.programs.ports import LOOPBACK
 from kube.cri.programs.processes.hook_setup import describe_remedy
@@ -23,7 +23,7 @@ class HookSession:
 
     def __init__(
         self,
-        network: PodNetwork,
+        network: LoopbackNetwork,
         pod: ProgramPod,
         program: ContainerProcessOrTask,
         output: ProgramOutput,

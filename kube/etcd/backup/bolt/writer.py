@@ -39,7 +39,7 @@ _MAX_ELEMENTS: Final = 0xFFFF
 _FREELIST_PAGE: Final = 2
 
 
-class Bucket(Protocol):
+class BucketToWrite(Protocol):
     """A bucket to write. Keys must be unique, non-empty and ascending. ``iter_key_and_value_sizes`` and
     ``items`` must describe the same entries.
     """
@@ -119,7 +119,7 @@ class BulkWriter:
     from ``encode_btree_nodes``.
     """
 
-    def __init__(self, buckets: Sequence[Bucket]) -> None:
+    def __init__(self, buckets: Sequence[BucketToWrite]) -> None:
         """``buckets`` are the top-level buckets, sorted by name."""
         self._buckets = buckets
         self._trees: list[_BTreePageLayout] = []

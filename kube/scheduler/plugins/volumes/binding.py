@@ -22,7 +22,7 @@ from kube.client.keys import meta_namespace_key, object_key
 from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable
@@ -210,18 +210,20 @@ class VolumeBinding(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
             ClusterEventWithHint(
-                ClusterEvent(Resource.STORAGE_CLASS, _ADD_OR_UPDATE), _allowed_topologies_changed
+                ClusterEvent(EventResource.STORAGE_CLASS, _ADD_OR_UPDATE), _allowed_topologies_changed
             ),
             pvc_event_with_hint(_ADD_OR_UPDATE),
             ClusterEventWithHint(
-                ClusterEvent(Resource.PERSISTENT_VOLUME, _ADD_OR_UPDATE), self._known.may_volume_help
-            ),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
-            ClusterEventWithHint(
-                ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER), _stopped_reporting_capacity
+                ClusterEvent(EventResource.PERSISTENT_VOLUME, _ADD_OR_UPDATE), self._known.may_volume_help
             ),
             ClusterEventWithHint(
-                ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _ADD_OR_UPDATE), has_capacity_grown
+                ClusterEvent(EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+            ),
+            ClusterEventWithHint(
+                ClusterEvent(EventResource.CSI_DRIVER, ActionType.UPDATE_OTHER), _stopped_reporting_capacity
+            ),
+            ClusterEventWithHint(
+                ClusterEvent(EventResource.CSI_STORAGE_CAPACITY, _ADD_OR_UPDATE), has_capacity_grown
             ),
         )
 

@@ -4,12 +4,12 @@ from typing import Any
 
 from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 
 
 def pvc_event_with_hint(actions: ActionType) -> ClusterEventWithHint:
     """Returns a PVC event whose hint requeues only the pods that use the PVC."""
-    event = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, actions)
+    event = ClusterEvent(EventResource.PERSISTENT_VOLUME_CLAIM, actions)
     return ClusterEventWithHint(event, _pod_uses_pvc, lambda _, __: True)
 
 

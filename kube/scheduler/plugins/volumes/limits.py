@@ -17,7 +17,7 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
@@ -138,19 +138,19 @@ class NodeVolumeLimits(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, ActionType.ADD)),
+            ClusterEventWithHint(ClusterEvent(EventResource.CSI_NODE, ActionType.ADD)),
             ClusterEventWithHint(
-                ClusterEvent(Resource.CSI_NODE, ActionType.UPDATE_OTHER), _allows_more_volumes
+                ClusterEvent(EventResource.CSI_NODE, ActionType.UPDATE_OTHER), _allows_more_volumes
             ),
             ClusterEventWithHint(
-                ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER | ActionType.DELETE)
+                ClusterEvent(EventResource.CSI_DRIVER, ActionType.UPDATE_OTHER | ActionType.DELETE)
             ),
             ClusterEventWithHint(
-                ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE), _deleted_pod_used_storage
+                ClusterEvent(EventResource.ASSIGNED_POD, ActionType.DELETE), _deleted_pod_used_storage
             ),
             pvc_event_with_hint(ActionType.ADD),
             ClusterEventWithHint(
-                ClusterEvent(Resource.VOLUME_ATTACHMENT, ActionType.DELETE), _may_use_same_driver
+                ClusterEvent(EventResource.VOLUME_ATTACHMENT, ActionType.DELETE), _may_use_same_driver
             ),
         )
 

@@ -15,7 +15,7 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
@@ -113,9 +113,9 @@ class VolumeRestrictions(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
             ClusterEventWithHint(
-                ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE), _pod_deletion_frees_volume
+                ClusterEvent(EventResource.ASSIGNED_POD, ActionType.DELETE), _pod_deletion_frees_volume
             ),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD)),
+            ClusterEventWithHint(ClusterEvent(EventResource.NODE, ActionType.ADD)),
             pvc_event_with_hint(ActionType.ADD),
         )
 

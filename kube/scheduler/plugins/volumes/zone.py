@@ -16,7 +16,7 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, EventResource
 from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
@@ -102,11 +102,15 @@ class VolumeZone(VectorPlugin):
         changed = ActionType.ADD | ActionType.UPDATE_OTHER
         return (
             ClusterEventWithHint(
-                ClusterEvent(Resource.STORAGE_CLASS, ActionType.ADD), _class_has_delayed_binding
+                ClusterEvent(EventResource.STORAGE_CLASS, ActionType.ADD), _class_has_delayed_binding
             ),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
+            ClusterEventWithHint(
+                ClusterEvent(EventResource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
+            ),
             pvc_event_with_hint(changed),
-            ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, changed), _volume_zones_changed),
+            ClusterEventWithHint(
+                ClusterEvent(EventResource.PERSISTENT_VOLUME, changed), _volume_zones_changed
+            ),
         )
 
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from kube.actors.network.programs import network
-from kube.actors.network.programs.faults import Flow
+from kube.actors.network.programs.faults import TrafficFlow
 from kube.actors.network.programs.view import HOST_PROGRAM
 from kube.cri.programs.running import ProgramPod
 from tests.actors.network.programs.world import ENDPOINTS, WEB_IP, World, node, pod, service
@@ -70,7 +70,7 @@ async def test_a_shared_listener_is_an_obstacle_once_its_clients_use_it(world, m
 async def test_a_connection_is_delayed_only_from_a_fault_until_it_leaves_its_endpoint(world):
     faults, delays = world.network.faults, []
     connection = Mock(delay_by=delays.append)
-    faults.track(connection, Flow(frozenset({HOST_PROGRAM}), world.start_pod("web")))
+    faults.track(connection, TrafficFlow(frozenset({HOST_PROGRAM}), world.start_pod("web")))
     assert delays == []
     with world.fault("pod/web", seconds=3):
         (get_delay,) = delays

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.node.kubelet import Compare, Kubelet
+from kube.actors.node.kubelet import CompareState, Kubelet
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import start_store_member_actors
@@ -143,7 +143,7 @@ class World:
     async def differences(self, node: SimulatedNode, *pods: Pod) -> list[str]:
         """The differences between the kubelet's records and these pods, by default the API server's."""
         assert node.ref is not None
-        return await node.ref.ask(Compare(pods or (await self.client.list(Pod)).items), timeout=5)
+        return await node.ref.ask(CompareState(pods or (await self.client.list(Pod)).items), timeout=5)
 
     async def get_node(self, name: str = "node-0") -> Node:
         return await self.client.get(Node, name)

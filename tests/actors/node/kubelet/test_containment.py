@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from kube.actors.node.kubelet import Compare
+from kube.actors.node.kubelet import CompareState
 from kube.api.types.core_v1 import (
     Container,
     ContainerPort,
@@ -133,13 +133,13 @@ async def test_the_consistency_check_finds_wrong_kubelet_records(world):
     pod = await world.create("web", Container(name="a", image="a:1", resources=one_cpu))
     await world.running("web")
     uid = pod.metadata.uid
-    assert await node.ref.ask(Compare(), timeout=5) == []
+    assert await node.ref.ask(CompareState(), timeout=5) == []
     usage = world.kubelet(node)._state.usage
     usage.amounts["cpu"] = 0
-    assert await node.ref.ask(Compare(), timeout=5) == ["cpu is summed up to 0, not to 1000000000"]
+    assert await node.ref.ask(CompareState(), timeout=5) == ["cpu is summed up to 0, not to 1000000000"]
     usage.remove(uid)
     assert (await world.differences(node))[0].startswith(f"pod {uid} is counted with None, not with ")
-    assert await node.ref.ask(Compare(()), timeout=5) == [
+    assert await node.ref.ask(CompareState(()), timeout=5) == [
         f"pod {uid} is gone and has a worker",
         f"pod {uid} is gone and has a sandbox",
         "cpu is summed up to -1000000000, not to 0",

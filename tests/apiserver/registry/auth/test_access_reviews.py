@@ -31,7 +31,7 @@ from kube.apiserver.authorization.interface import (
 )
 from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.base.chance import SeededRandom
 from kube.base.concurrency.offload import offload
 
@@ -65,7 +65,7 @@ def ask(policy):
     async def ask(review, *, user=JANE, namespace="", validated=None):
         row = next(row for row in TABLE if row.kind == review.kind)
         ctx, action = (
-            Context(user, row, 0.0, SeededRandom(1), namespace=namespace),
+            RequestContext(user, row, 0.0, SeededRandom(1), namespace=namespace),
             reviews[row.group, row.plural],
         )
         checked = await action.validate_body(ctx, review)
@@ -211,7 +211,7 @@ async def test_the_parsed_selector_counts_and_the_rest_is_ignored():
     row = next(row for row in TABLE if row.kind == "SelfSubjectAccessReview")
 
     async def error(**selectors):
-        ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
+        ctx = RequestContext(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
         return (
             await reviews[row.group, row.plural].create(ctx, narrowed(**selectors))
         ).object.status.evaluation_error
@@ -233,7 +233,7 @@ async def test_an_explicit_denial_differs_from_no_opinion():
 
     reviews = build_access_review_handlers(Never(), RbacPolicy(), offload=offload)
     row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
-    ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
+    ctx = RequestContext(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
     status = (await reviews[row.group, row.plural].create(ctx, about("jane"))).object.status
     assert (status.allowed, status.denied, status.reason) == (False, True, "no list")
 
@@ -263,6 +263,6 @@ async def test_an_empty_label_key_is_invalid_rather_than_required(ask):
 async def test_a_review_of_a_path_needs_no_gate_for_selectors(policy):
     row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
     handler = build_access_review_handlers(policy, policy, offload=offload)[row.group, row.plural]
-    ctx = Context(JANE, row, 0.0, SeededRandom(1), features=EnabledFeatureGates())
+    ctx = RequestContext(JANE, row, 0.0, SeededRandom(1), features=EnabledFeatureGates())
     review = about("jane", resource=None, path=HEALTH)
     assert await handler.validate_body(ctx, review) == review

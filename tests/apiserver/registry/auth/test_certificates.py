@@ -16,7 +16,7 @@ from kube.apiserver.registry.auth.certificates import (
     CertificateStrategy,
     PodCertificateStatusStrategy,
 )
-from kube.apiserver.registry.strategy import Strategy
+from kube.apiserver.registry.strategy import RegistryStrategy
 
 
 def with_conditions(text):
@@ -42,7 +42,7 @@ def test_a_changed_decision_is_restored_and_an_added_one_is_left_to_validation(c
 
 async def test_only_a_change_of_a_pod_certificates_status_needs_the_permission_to_sign(context):
     ctx = context("podcertificaterequests", "certificates.k8s.io")
-    strategy = PodCertificateStatusStrategy(Strategy(ctx.resource), DENY_ALL)
+    strategy = PodCertificateStatusStrategy(RegistryStrategy(ctx.resource), DENY_ALL)
     old = PodCertificateRequest()
     await strategy.check_permissions(ctx, PodCertificateRequest(), old)
     issued = PodCertificateRequest(status=PodCertificateRequestStatus(certificate_chain="chain"))

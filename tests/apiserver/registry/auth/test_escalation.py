@@ -26,7 +26,7 @@ from kube.apiserver.registry.auth.escalation import (
     find_uncovered_rules,
     format_rule,
 )
-from kube.client.interface import Request, RequestOptions
+from kube.client.interface import ApiRequest, RequestOptions
 
 GROUP = "rbac.authorization.k8s.io"
 READ = PolicyRule(verbs=("get", "list"), api_groups=("",), resources=("pods",))
@@ -58,7 +58,7 @@ def guard(policy):
 def as_eve(api):
     async def call(verb, obj, **options):
         row = api.table.by_api_version(obj.api_version, obj.kind)
-        request = Request(
+        request = ApiRequest(
             verb=verb,
             resource=row,
             namespace=obj.metadata.namespace,

@@ -7,7 +7,7 @@ from kube.api.types.authentication_v1 import SelfSubjectReview, TokenReview, Tok
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.registry.auth.identity_reviews import build_identity_review_handlers
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.base.chance import SeededRandom
 
 TABLE = build_builtin_resource_table()
@@ -17,7 +17,7 @@ REVIEWS = build_identity_review_handlers(BearerAuthenticator(StaticTokenAuthenti
 
 async def ask(review, namespace=""):
     row = next(row for row in TABLE if row.kind == review.kind)
-    ctx = Context(user=JANE, resource=row, namespace=namespace, now=0.0, chance=SeededRandom(1))
+    ctx = RequestContext(user=JANE, resource=row, namespace=namespace, now=0.0, chance=SeededRandom(1))
     action = REVIEWS[row.group, row.plural]
     return (await action.create(ctx, await action.validate_body(ctx, review))).object.status
 

@@ -24,7 +24,7 @@ from kube.apiserver.authentication.service_account_claims import ATTESTED_GROUPS
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.pki import generate_token_signing_key
 from kube.apiserver.registry.auth.token_requests import TokenRest
-from kube.apiserver.registry.context import Context
+from kube.apiserver.registry.context import RequestContext
 from kube.base.chance import SeededRandom
 from tests.variants import vary
 
@@ -49,7 +49,7 @@ async def issue(bound=None, *, metadata=META, features=LATEST, **spec):
         lambda group, plural: SimpleNamespace(resource=TABLE.get(group, "v1", plural), get=get),
         ALLOW_ALL,
     )
-    ctx = Context(
+    ctx = RequestContext(
         UserInfo(), TABLE.get("", "v1", "serviceaccounts"), NOW, SeededRandom(1), name="a", features=features
     )
     reference = bound and BoundObjectReference(api_version=bound.api_version, kind=bound.kind, name="a")

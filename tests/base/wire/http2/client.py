@@ -4,7 +4,7 @@ import struct
 from typing import Any
 
 from kube.base.wire.http2 import frames
-from kube.base.wire.http2.connection import Connection
+from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.frames import ErrorCode
 from kube.base.wire.http2.hpack import Headers, encode
 from kube.base.wire.http2.limits import Http2Limits
@@ -44,7 +44,7 @@ class Peer:
 
     def __init__(self, *, greet: bool = True, **limits: Any) -> None:
         self.now = 0.0
-        self.connection = Connection(lambda: None, lambda: self.now, Http2Limits(**limits))
+        self.connection = Http2Session(lambda: None, lambda: self.now, Http2Limits(**limits))
         self.heard: dict[int, Heard] = {}
         self.connection.opened = self._opened
         self.connection.start()

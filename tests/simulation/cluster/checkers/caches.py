@@ -49,7 +49,9 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
     for name, node in cluster.nodes.items():
         assert node.ref is not None
         own = [pod for pod in pods if pod.spec.node_name == name]
-        found += [f"{name}: {line}" for line in await node.ref.ask(kubelet.Compare(own), timeout=SECONDS)]
+        found += [
+            f"{name}: {line}" for line in await node.ref.ask(kubelet.CompareState(own), timeout=SECONDS)
+        ]
     return found
 
 

@@ -20,8 +20,8 @@ from kube.store.raft.messages import (
     Heartbeat,
     InstallSnapshot,
     Message,
+    RaftSnapshot,
     RequestVote,
-    Snapshot,
     VoteResponse,
 )
 from kube.store.raft.raft import Role
@@ -55,7 +55,7 @@ class Kept(Struct):
         return self.log[index - self.base - 1] if self.base < index <= self.last else None
 
     def save(self, change: "Change") -> None:
-        if isinstance(change, Snapshot):
+        if isinstance(change, RaftSnapshot):
             self.base, self.base_term, self.log = change.index, change.term, []
             return
         hard_state, entries = change
@@ -69,7 +69,7 @@ class Kept(Struct):
         return Kept(self.base, self.base_term, list(self.log), self.term, self.vote)
 
 
-Change: TypeAlias = Snapshot | tuple[HardState | None, Sequence[Entry]]
+Change: TypeAlias = RaftSnapshot | tuple[HardState | None, Sequence[Entry]]
 
 
 class Shadow(Struct):
@@ -93,7 +93,7 @@ class Shadow(Struct):
 class RaftChecker:
     """Raises ViolationError at the first step that violates an invariant."""
 
-    def __init__(self, now: Callable[[], float], replay: Replay, first: Snapshot | None = None) -> None:
+    def __init__(self, now: Callable[[], float], replay: Replay, first: RaftSnapshot | None = None) -> None:
         """``now`` returns seconds. ``first`` is the snapshot with which the members of a new store begin, if
         there is one.
         """
@@ -119,7 +119,7 @@ class RaftChecker:
             replay.commit(None)
         self._now = now
 
-    def begins(self, member: int, first: Snapshot | None = None) -> None:
+    def begins(self, member: int, first: RaftSnapshot | None = None) -> None:
         """Reports a new member, which has no data, or the initial data of a new store's members."""
         shadow = self._shadows[member] = Shadow(member)
         if first is not None:
@@ -181,7 +181,7 @@ class RaftChecker:
                 )
             previous = entry.term
 
-    def restored(self, member: int, snapshot: Snapshot) -> None:
+    def restored(self, member: int, snapshot: RaftSnapshot) -> None:
         shadow = self._shadows[member]
         if snapshot.index < shadow.commit:
             raise ViolationError(

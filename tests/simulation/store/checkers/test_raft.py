@@ -15,7 +15,7 @@ from kube.store.raft.messages import (
     ConfState,
     Entry,
     HardState,
-    Snapshot,
+    RaftSnapshot,
     VoteResponse,
 )
 from kube.store.raft.raft import Role
@@ -135,7 +135,7 @@ def test_a_leader_has_what_older_terms_have_committed(
 
 def test_a_snapshot_takes_the_place_of_the_log(checker: RaftChecker) -> None:
     checker.saved(1, None, [Entry(1, 1), Entry(1, 2)])
-    checker.restored(1, Snapshot(5, 2))
+    checker.restored(1, RaftSnapshot(5, 2))
     checker.saved(1, None, [Entry(2, 6)])
     assert checker.shadow(1).kept.last == 6
     assert checker.shadow(1).durable.last == 0
