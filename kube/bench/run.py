@@ -259,7 +259,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
             if plan.command:
                 chosen = _select_context(config, context, target.namespace)
                 operator = stack.enter_context(open_operator(plan.command, chosen, report))
-            cleanup = stack.enter_context(RunCleanup(target, report.progress))
+            cleanup = stack.enter_context(RunCleanup(target, report.progress, kubectl))
             if operator:
                 stack.callback(operator.revive)
             stack.enter_context(_explaining(report, plan, path, context))

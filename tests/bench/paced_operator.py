@@ -5,7 +5,8 @@ Its arguments are the capacity in objects per second, and any of these faults:
 - ``rewrites``: it changes the status of every object at its start;
 - ``repeats``: it writes the same status again at its start, which changes nothing;
 - ``restless``: it updates every status for ever;
-- ``stamps``: it changes the ConfigMap of every object at its start.
+- ``stamps``: it changes the ConfigMap of every object at its start;
+- ``gives_up``: it only records a change as handled, as kopf does after a permanent error.
 
 Two more are no faults. With ``applies``, it writes the same ConfigMap again at its start, and with ``finalizes``, it
 adds a finalizer.
@@ -55,6 +56,10 @@ class Operator:
             if meta.deletion_timestamp:
                 await self.patch(meta, {"metadata": {"finalizers": []}})
                 return
+            if "gives_up" in self.faults:
+                record = {"kopf.zalando.org/last-handled-configuration": str(meta.generation)}
+                await self.patch(meta, {"metadata": {"annotations": record}})
+                del status["observedGeneration"]
             if self.faults & {"applies", "stamps"}:
                 data = {"start": str(STARTED if "stamps" in self.faults else 0)}
                 metadata = {"name": f"of-{meta.name}", "namespace": meta.namespace}

@@ -216,10 +216,11 @@ def test_the_rows_of_a_failover(fake, has_quorum, resumed):
     ]
 
 
-def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=()):
+def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=(), timer=()):
     """Copy n, counted from 1, is ready after n seconds. A second patch, which fails, follows at 10 + 2n.
 
     A restarted operator lists after 2 s, and then serves a copy in 1 s. ``on_restart`` are the copies that it patches.
+    ``timer`` has the times of further writes.
     """
     starts = []
 
@@ -270,6 +271,8 @@ def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=()):
     )
     fake.on_change = react
     fake.call_later(5, log, "watch")
+    for after in timer:
+        fake.call_later(after, log, "patch", "pages", "web-0")
     for after in range(32, 99, 2):
         fake.call_later(after, log, "update", "leases")
     report = Report(RunResult(benchmark="operator", rows=[]))
@@ -349,3 +352,11 @@ def test_writes_of_an_idle_operator_fail_only_if_they_go_on(fake, monkeypatch, d
     """The operator's late writes last for 20 s, and outlast the timeout."""
     result = measure_operator(fake, monkeypatch, {"idle": "a", "duration": duration}, timeout=5)
     assert [each.outcome for each in result.check_thresholds()] == [outcome]
+
+
+@pytest.mark.parametrize(("timer", "outcome"), [((39,), "holds"), ((39, 64), "fails")])
+def test_a_timer_that_is_slower_than_the_idle_period_is_named_too(fake, monkeypatch, timer, outcome):
+    result = measure_operator(fake, monkeypatch, {"idle": "a"}, timer=timer)
+    (check,) = result.check_thresholds()
+    assert check.outcome == outcome
+    assert "wrote nothing" not in check.text

@@ -283,6 +283,13 @@ def test_a_configuration_of_kube_burner_leads_to_the_table_that_translates_it(te
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("brief")
+def test_an_update_that_changes_no_status_does_not_pass():
+    result = measure_life(UPDATE, faults=["gives_up"])
+    assert any(each.startswith("not checked: update: no copy's status") for each in list_alarms(result))
+
+
+@pytest.mark.long
 def test_a_simulation_rule_that_matches_no_pod_keeps_the_run_from_passing():
     pods = [{"image": image, "script": {"start-delay": "1ms"}} for image in ("i", "typo", "other")]
     pods[2]["optional"] = True

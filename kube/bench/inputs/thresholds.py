@@ -69,8 +69,8 @@ def _parse_limit(value: object, unit: str) -> float:
     if unit == "ms":
         return float(1e3 * decode_custom_value(SecondsWithUnit, value))
     with suppress(ValueError):
-        if 0 <= (number := float(re.sub(r"Mi?B$", "", str(value)))) < inf:
+        if 0 <= (number := float(re.sub(r"(MB|MiB?)$", "", str(value)))) < inf:
             return number
     if unit == "1/s":
         return float(decode_custom_value(RatePerSecond, value))
-    raise ValueError(f"{value!r} is not a number of 0 or more")
+    raise ValueError(f"{value!r} is not a number of 0 or more. The unit is {unit}")

@@ -8,6 +8,7 @@ from urllib.parse import quote
 
 from kube.bench.errors import BenchmarkError
 from kube.bench.http.target import NAMESPACES, RunTarget
+from kube.sdk.exports import get_map
 
 REMOVAL_SECONDS = 120.0
 """The cleanup gives up when it has made no progress for this long."""
@@ -19,7 +20,12 @@ PROGRESS_SECONDS = 2.0
 class RunCleanup:
     """On exit, deletes the run's namespace and its objects in ``collections``, and waits until they are gone."""
 
-    def __init__(self, target: RunTarget, progress: Callable[[str], None] = lambda _: None) -> None:
+    def __init__(
+        self, target: RunTarget, progress: Callable[[str], None] = lambda _: None, kubectl: str = "kubectl"
+    ) -> None:
+        """``kubectl`` starts the commands that it suggests."""
+        self._kubectl = kubectl
+        self._obstacle = ""
         self.collections: set[str] = set()
         self._target = target
         self._progress = progress
@@ -69,7 +75,9 @@ class RunCleanup:
                 state = failure or f"{len(left):,} left, such as {left[0]}"
                 self._show(f"retrying, because {state}" if failure else state)
                 if time.perf_counter() - self._last_progress > REMOVAL_SECONDS:
-                    raise BenchmarkError(f"the cleanup made no progress for {REMOVAL_SECONDS:.0f} s: {state}")
+                    raise BenchmarkError(
+                        f"the cleanup made no progress for {REMOVAL_SECONDS:.0f} s: {state}{self._obstacle}"
+                    )
             time.sleep(RETRY_SECONDS if failure or len(left) > 10 else POLL_SECONDS)
 
     def _delete(self, path: str) -> list[str]:
@@ -80,6 +88,14 @@ class RunCleanup:
             return []
         collection = path.partition("?")[0] if "items" in found else NAMESPACES
         objects = [each["metadata"] for each in found.get("items", [found])]
+        conditions = get_map(found, "status").get("conditions") or ()
+        held = [name for each in objects for name in each.get("finalizers") or ()] or [
+            each["message"]
+            for each in conditions
+            if (each["type"], each["status"]) == ("NamespaceFinalizersRemaining", "True")
+        ]
+        if held:
+            self._obstacle = f". Unless its operator does, you must remove a finalizer: {held[0]}"
         for number, metadata in enumerate(objects):
             if "deletionTimestamp" not in metadata:
                 self._show(f"deleting {collection.rpartition('/')[2]} {number + 1:,}/{len(objects):,}")
@@ -102,7 +118,7 @@ class RunCleanup:
         target = self._target
         commands = []
         if kinds := ",".join(sorted(each.rpartition("/")[2] for each in self.collections)):
-            commands.append(f"kubectl delete {kinds} -n {target.namespace} -l {target.selector}")
+            commands.append(f"{self._kubectl} delete {kinds} -n {target.namespace} -l {target.selector}")
         if self._has_namespace:
-            commands.append(f"kubectl delete namespace {target.namespace}")
+            commands.append(f"{self._kubectl} delete namespace {target.namespace}")
         return "; ".join(commands)

@@ -24,6 +24,8 @@ from kube.bench.running.runner import Run
 ENDLESS_CHANGES = 10
 """An operator that changes the average copy this often after it is ready is not waited for until the timeout."""
 ENDLESS_SECONDS = 10.0
+IDLE_PERIODS = 6
+"""After a write in an idle period, the operator must be silent for this many more, which a timer rarely is."""
 
 
 class OperatorSteps:
@@ -99,6 +101,7 @@ class OperatorSteps:
         used = operator.measure_processor_time()
         queued = operator.measure_run_queue_time()
         self._run.observer.has_seen_stale_status = False
+        statuses = self._list_awaited_statuses(step)
         measurement = self._run.measure(step)
         seconds = time.perf_counter() - began
         measurement.operator_running = (operator.measure_processor_time() - used) / seconds
@@ -116,7 +119,18 @@ class OperatorSteps:
                 """To time it, give a patch such as --update '{"spec": {"size": 3}}'."""
             )
         self._wait_until_quiet(step, measurement)
+        if statuses and not measurement.is_reaction_unseen and statuses == self._list_awaited_statuses(step):
+            why = "no copy's status has changed, and kopf also records a handler that has failed for good as ended"
+            measurement.guarantees["patch"] = Check("not checked", f"{why}: set status.observedGeneration")
         return measurement
+
+    def _list_awaited_statuses(self, step: Step) -> list[object]:
+        """Returns the status of each copy, if the step patches a custom resource whose status is awaited."""
+        template = self._run.prepared.find_template(step)
+        if not (step.patch and template.source.is_custom and template.goal and template.goal.reads_status):
+            return []
+        listed = self._run.prepared.target.endpoint.call("GET", template.query)
+        return [each.get("status") for each in listed["items"]]
 
     def _measure_idle(self, step: Step) -> Measurement:
         measurement = self._run.measure(step)
@@ -125,7 +139,7 @@ class OperatorSteps:
         return measurement
 
     def _judge_idle(self, step: Step) -> Check:
-        """Writes may be the late end of earlier work. So they fail the check only if a second period has some too."""
+        """Writes may be the late end of earlier work. So they fail the check only if further ones follow."""
         assert step.duration is not None
         period = f"{step.duration:g} s"
         if self._log:
@@ -137,10 +151,11 @@ class OperatorSteps:
             return Check(
                 "holds", f"the operator {'wrote nothing' if self._log else 'changed no copy'} for {period}"
             )
-        self._is_restless = self._wait_for_write(step.duration)
+        self._is_restless = self._wait_for_write(IDLE_PERIODS * step.duration)
         if not self._is_restless:
             return Check(
-                "holds", f"the operator made {writes.total():,} late writes, and then none for {period}"
+                "holds",
+                f"the operator made {writes.total():,} late writes, and then none for {IDLE_PERIODS * step.duration:g} s",
             )
         listed = ", ".join(f"{count:,} {name}" for name, count in writes.most_common(3))
         return Check("fails", f"the operator keeps writing although nothing changes: {listed} in {period}")
@@ -188,6 +203,8 @@ class OperatorSteps:
         others = self._count_changed([each for each in writes if each not in own])
         if self._log:
             found += f", and changed {others:,} other objects"
+        if rewritten and not self._changes:
+            found += ". The writes to copies changed nothing, but each costs a request"
         # A probe may cause a write to one object that all copies share.
         if 2 * rewritten >= step.total or (2 * others >= step.total and others > 1):
             return Check("fails", f"the operator rewrites its objects when it starts: it {found}")
@@ -212,11 +229,20 @@ class OperatorSteps:
 
     def _send_probe(self, step: Step, probes: deque[int]) -> deque[int]:
         """Creates a copy that is no part of the load, and waits until it is ready."""
-        self._run.measure(Step(create=step.workload, count=1, timeout=step.timeout), probes)
+        self._run.measure(
+            Step(name="an extra copy", create=step.workload, count=1, timeout=step.timeout), probes
+        )
         return probes
 
     def _remove_probes(self, step: Step, probes: deque[int]) -> None:
-        self._run.measure(Step(delete=step.workload, count=len(probes), timeout=step.timeout), probes)
+        removal = Step(
+            name="deleting extra copies", delete=step.workload, count=len(probes), timeout=step.timeout
+        )
+        try:
+            self._run.measure(removal, probes)
+        except BenchmarkError as error:
+            error.args = (f"the operator has served an extra copy, but its deletion has failed: {error}",)
+            raise
 
     def _forget_probes(self, step: Step, numbers: list[int]) -> None:
         """An operator usually names an object after its owner."""

@@ -52,7 +52,9 @@ def split_by_file(arguments: list[str]) -> list[list[str]]:
     files = find_files(arguments)
     if len(files) > 2:
         names = shlex.join(arguments[index] for index in files)
-        raise click.UsageError(f"name one file to measure, or two to compare, but not {names}")
+        raise click.UsageError(
+            f"name one file to measure, or two to compare, but not {names}. An operator's command follows --"
+        )
     if len(files) < 2:
         return [arguments]
     return [arguments[:other] + arguments[other + 1 :] for other in reversed(files)]

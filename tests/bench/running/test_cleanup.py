@@ -94,3 +94,13 @@ def test_leftovers_are_named_in_their_scope_without_those_that_vanish_by_themsel
     fake.respond("/nodes", 500)
     with pytest.raises(BenchmarkError, match="500"):
         list(describe_leftovers(fake.endpoint, None, [], "k"))
+
+
+def test_a_stuck_cleanup_names_the_finalizer_and_the_cluster(fake, capsys):
+    fake.put(obj("Secret", metadata=OURS | {"finalizers": ["example.com/held"]}))
+    fake.respond("DELETE", 200)
+    cleanup = RunCleanup(fake.target(is_guest=True), kubectl="kubectl --context=other")
+    cleanup.collections.add("/api/v1/namespaces/default/secrets")
+    with pytest.raises(BenchmarkError, match=r"remove a finalizer: example\.com/held"), cleanup:
+        pass
+    assert "with: kubectl --context=other delete secrets" in capsys.readouterr().err
