@@ -38,47 +38,7 @@ if TYPE_CHECKING:
     from kube.client.workqueue import NotYetError, Result
     from kube.controllers.framework.interface import Environment, Watch, own_key
 else:
-    _ORIGINS = {
-        "Actor": "kube.actors.runtime.actor",
-        "ActorError": "kube.actors.runtime.errors",
-        "ActorFailedError": "kube.actors.runtime.errors",
-        "ActorStoppedError": "kube.actors.runtime.errors",
-        "ActorSystem": "kube.actors.runtime.system",
-        "Added": "kube.actors.subscription",
-        "AskCycleError": "kube.actors.runtime.errors",
-        "AskTimeoutError": "kube.actors.runtime.errors",
-        "Backoff": "kube.base.backoff",
-        "Behavior": "kube.actors.runtime.behavior",
-        "Context": "kube.actors.runtime.context",
-        "ControllerManager": "kube.actors.controller_manager",
-        "Deleted": "kube.actors.subscription",
-        "Environment": "kube.controllers.framework.interface",
-        "Explain": "kube.actors.scheduler.actor",
-        "InformerFactory": "kube.actors.informer",
-        "MailboxFullError": "kube.actors.runtime.errors",
-        "MailboxSpec": "kube.actors.runtime.mailbox",
-        "Modified": "kube.actors.subscription",
-        "NameTakenError": "kube.actors.runtime.errors",
-        "NotYetError": "kube.client.workqueue",
-        "Overflow": "kube.actors.runtime.mailbox",
-        "Ref": "kube.actors.runtime.ref",
-        "Reply": "kube.actors.runtime.ask",
-        "Request": "kube.actors.runtime.ask",
-        "Restart": "kube.actors.runtime.supervision",
-        "RestartIntensityError": "kube.actors.runtime.errors",
-        "Result": "kube.client.workqueue",
-        "StopTimeoutError": "kube.actors.runtime.errors",
-        "Strategy": "kube.actors.runtime.supervision",
-        "Supervision": "kube.actors.runtime.supervision",
-        "Synced": "kube.actors.subscription",
-        "Tell": "kube.actors.informer",
-        "Terminated": "kube.actors.runtime.notifications",
-        "Watch": "kube.controllers.framework.interface",
-        "because": "kube.base.cause",
-        "own_key": "kube.controllers.framework.interface",
-        "subscribe": "kube.actors.subscription",
-    }
-    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__)
 
 __all__ = [
     "Actor",

@@ -15,20 +15,7 @@ if TYPE_CHECKING:
     from kube.scheduler.framework.interface import NodeInfo, VectorPlugin
     from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable, unschedulable
 else:
-    _ORIGINS = {
-        "Code": "kube.scheduler.framework.status",
-        "CycleState": "kube.scheduler.framework.cycle_state",
-        "NodeColumns": "kube.scheduler.cache.columns",
-        "NodeInfo": "kube.scheduler.framework.interface",
-        "PodInfo": "kube.scheduler.cache.pod_facts",
-        "RowView": "kube.scheduler.cache.columns",
-        "SUCCESS": "kube.scheduler.framework.status",
-        "Status": "kube.scheduler.framework.status",
-        "VectorPlugin": "kube.scheduler.framework.interface",
-        "unresolvable": "kube.scheduler.framework.status",
-        "unschedulable": "kube.scheduler.framework.status",
-    }
-    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__)
 
 __all__ = [
     "SUCCESS",

@@ -26,24 +26,7 @@ if TYPE_CHECKING:
     from kube.kubelet.simulated.pod_rules import PodRule
     from kube.simulation.runner import run
 else:
-    _ORIGINS = {
-        "AutoscalerOptions": "kube.kubelet.simulated.node_groups",
-        "ClusterScript": "kube.kubelet.simulated.cluster_script",
-        "Distribution": "kube.cri.simulated.distributions",
-        "Exponential": "kube.cri.simulated.distributions",
-        "ImageScript": "kube.cri.simulated.image_rules",
-        "LogNormal": "kube.cri.simulated.distributions",
-        "LoopClock": "kube.base.clock",
-        "NodeFailure": "kube.kubelet.simulated.node_failures",
-        "NodeGroup": "kube.kubelet.simulated.node_groups",
-        "Normal": "kube.cri.simulated.distributions",
-        "PodRule": "kube.kubelet.simulated.pod_rules",
-        "Script": "kube.cri.simulated.scripts",
-        "Uniform": "kube.cri.simulated.distributions",
-        "Weighted": "kube.cri.simulated.distributions",
-        "run": "kube.simulation.runner",
-    }
-    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__)
 
 __all__ = [
     "AutoscalerOptions",

@@ -17,24 +17,7 @@ if TYPE_CHECKING:
     from kube.testing.shaking import shake
     from kube.testing.thread import KubeServer, cluster_in_thread
 else:
-    _ORIGINS = {
-        "BlockingClient": "kube.testing.blocking_client",
-        "Faults": "kube.apiserver.testbench.faults",
-        "Finding": "kube.shake.core.report",
-        "KubeServer": "kube.testing.thread",
-        "LoggedRequest": "kube.apiserver.request_log",
-        "Outcome": "kube.shake.core.report",
-        "Prepare": "kube.testing.prepare",
-        "RequestLog": "kube.apiserver.request_log",
-        "Rule": "kube.apiserver.testbench.faults",
-        "ServingCertificate": "kube.testing.certificates",
-        "ShakeResult": "kube.shake.core.report",
-        "ShakeSetupError": "kube.shake.settings",
-        "cluster_in_thread": "kube.testing.thread",
-        "serving_certificate": "kube.testing.certificates",
-        "shake": "kube.testing.shaking",
-    }
-    __getattr__, __dir__ = lazy_exports(__name__, _ORIGINS)
+    __getattr__, __dir__ = lazy_exports(__name__)
 
 __all__ = [
     "BlockingClient",

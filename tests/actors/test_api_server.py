@@ -160,7 +160,7 @@ async def test_a_client_certificate_names_the_user(cluster, tmp_path):
         cluster, url, "/api/v1/namespaces/default/pods", cluster.authority.issue_admin_cert(now), tmp_path
     )
     assert (status, json.loads(body)["kind"]) == (200, "PodList")
-    scheduler = cluster.authority.issue_scheduler_cert(now)
+    scheduler = cluster.authority.issue_client_cert("system:kube-scheduler", (), now)
     assert (await fetch(cluster, url, "/api/v1/nodes", scheduler, tmp_path))[0] == 200
     status, body = await fetch(cluster, url, "/api/v1/secrets", scheduler, tmp_path)
     assert json.loads(body)["message"] == (

@@ -34,8 +34,11 @@ def subject(pair: KeyPair):
     ("make", "expected"),
     [
         (lambda ca: ca.issue_admin_cert(NOW), ("kubernetes-admin", ("system:masters",))),
-        (lambda ca: ca.issue_scheduler_cert(NOW), ("system:kube-scheduler", ())),
-        (lambda ca: ca.issue_node_cert("n1", NOW), ("system:node:n1", ("system:nodes",))),
+        (lambda ca: ca.issue_client_cert("system:kube-scheduler", (), NOW), ("system:kube-scheduler", ())),
+        (
+            lambda ca: ca.issue_client_cert("system:node:n1", ("system:nodes",), NOW),
+            ("system:node:n1", ("system:nodes",)),
+        ),
         (lambda ca: ca.issue_client_cert("jane", ("dev", "ops"), NOW), ("jane", ("dev", "ops"))),
     ],
     ids=["admin", "scheduler", "node", "groups"],
@@ -121,7 +124,7 @@ async def test_both_sides_verify_each_other(tmp_path):
     now = time.time()
     authority = CertificateAuthority.create(SeededRandom(1))
     authority.issue_server_cert(now).write(tmp_path, "server")
-    authority.issue_node_cert("n1", now).write(tmp_path, "client")
+    authority.issue_client_cert("system:node:n1", ("system:nodes",), now).write(tmp_path, "client")
     server_context = ssl.create_default_context(
         ssl.Purpose.CLIENT_AUTH, cadata=authority.certificate.decode()
     )

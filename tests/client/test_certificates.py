@@ -55,7 +55,9 @@ async def test_a_clock_that_is_set_causes_a_renewal_within_a_minute(days: int) -
 
     clock = SetClock()
     start = clock.now()
-    pair = CertificateAuthority.create(SeededRandom(1)).issue_node_cert("a", start)
+    pair = CertificateAuthority.create(SeededRandom(1)).issue_client_cert(
+        "system:node:a", ("system:nodes",), start
+    )
     current = Credential(client_certificate_data=pair.certificate.decode())
     with pytest.raises(UsedError):
         await run_certificate_rotation_loop(current, request, print, clock=clock, chance=SeededRandom(1))

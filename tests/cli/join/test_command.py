@@ -125,7 +125,7 @@ async def test_a_certificate_is_renewed_before_it_ends(admin: Admin):
     await admin.token()  # with the first token come the rights of nodes
     authority = admin.cluster._api.authority
     assert authority is not None
-    old = authority.issue_node_cert("far", NOW - 360 * DAY)
+    old = authority.issue_client_cert("system:node:far", ("system:nodes",), NOW - 360 * DAY)
     current = Credential(client_certificate_data=old.certificate.decode(), client_key_data=old.key.decode())
     path = admin.folder / "far" / FILE
     NodeIdentity(path, "far", admin.connection, current).write()
