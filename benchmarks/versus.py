@@ -192,4 +192,4 @@ def run(report: Report, options: Namespace) -> None:
                     ):
                         record(report, side, Measured(f"{what} in the end", value, unit))
     if len(sides) == 2:
-        summarize(report, works)
+        summarize(report, [each for each in works if each.unit != "times"])

@@ -85,12 +85,8 @@ def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measu
             target, kubeconfig, options, partial(wait_until_idle, target)
         ):
             for protocol, each in seconds.items():
-                note = (
-                    f"{work} took {ratio:.2f} times the processor time of HTTP/1.1"
-                    if protocol == "HTTP/2"
-                    else ""
-                )
-                yield Measured(f"processor time: {work}, {protocol}", each * 1e6, "us", note=note)
+                yield Measured(f"processor time: {work}, {protocol}", each * 1e6, "us")
+            yield Measured(f"HTTP/2 over HTTP/1.1, {work}", ratio, "times")
     if {"watchers", "burst"} & set(options.rows):
         yield from _watches(_in_new_namespace(target, "watches"), options)
     if {"create", "get", "list", "informer"} & set(options.rows):

@@ -184,7 +184,7 @@ async def _write_to_watches(target: Target, protocol: str, count: int, writes: i
         await wait_for_lines(1)
         before = processor_seconds(target.pids)
         for number in range(writes):
-            patch = {"metadata": {"annotations": {"write": f"{protocol} {number}"}}}
+            patch = {"metadata": {"annotations": {"write": os.urandom(6).hex()}}}
             await writer.call("PATCH", f"{target.pods}/first-0", patch)
             await wait_for_lines(number + 2)
         return (processor_seconds(target.pids) - before) / writes
