@@ -8,25 +8,6 @@ theme:
   font: false
   features: [content.code.copy, navigation.footer, navigation.sections, search.highlight]
 
-plugins:
-- search
-- mkdocstrings:
-    handlers:
-      python:
-        options:
-          docstring_style: null
-          extensions: [scripts/site_attributes.py, scripts/public_api.py]
-          filters: []
-          line_length: 82
-          separate_signature: true
-          show_bases: false
-          show_if_no_docstring: true
-          show_overloads: false
-          show_root_heading: true
-          show_signature_annotations: true
-          show_source: false
-          signature_crossrefs: true
-
 markdown_extensions:
 - pymdownx.highlight
 - pymdownx.superfences

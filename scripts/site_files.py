@@ -1,15 +1,11 @@
 """A MkDocs hook that gives the site the repository's layout, so that the same relative links work in both."""
 
-import fnmatch
 import posixpath
 import re
 from pathlib import Path
 from typing import Any
 
-from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File, Files
-
-from scripts.public_api import list_members, load_public_objects, walk
 
 _ROOT = Path(__file__).parent.parent
 _PAGES = ("*.md", "benchmarks/README.md", "docs/**/*.md")
@@ -31,28 +27,3 @@ def on_files(files: Files, config: Any) -> Files:
         if (_ROOT / path).is_file()
     ]
     return Files([*theme, *own])
-
-
-def on_page_markdown(markdown: str, **_: Any) -> str:
-    """Expands a line such as ``::: kube.store.*`` for mkdocstrings, and limits it to the members for users."""
-
-    def expand(line: re.Match[str]) -> str:
-        blocks = []
-        for path in fnmatch.filter(load_public_objects(), line[1]):
-            names = sorted(list_members(path), key=lambda name: (name != "__init__", "subresource" in name))
-            blocks.append(f"::: {path}\n    options: {{members: {names}, inherited_members: {names}}}\n")
-        return "\n".join(blocks)
-
-    # This hint is only for readers of the repository.
-    markdown = re.sub(r"(?m)^If you are reading this page as Markdown, .*\n", "", markdown)
-    return re.sub(r"^::: (\S+)$", expand, markdown, flags=re.MULTILINE)
-
-
-def on_post_build(config: Any) -> None:
-    """Fails the build unless each public name and member has an anchor."""
-    pages = Path(config.site_dir, "docs/reference/api").iterdir()
-    anchors = {
-        each for page in pages for each in re.findall(r' id="(.*?)"', page.read_text(encoding="utf-8"))
-    }
-    if missing := [path for path, _ in walk() if path not in anchors]:
-        raise PluginError(f"the API reference lacks {', '.join(missing)}")

@@ -15,7 +15,7 @@ from kube.bench.harness import parse
 from kube.cli.bench import operator, run
 from kube.cli.bench.sides import join_up_options, split_by_file
 from kube.cli.main import kube
-from tests.docs.test_documents import DOCUMENTS, blocks
+from tests.docs.test_documents import API_PAGES, DOCUMENTS, blocks
 from tests.docs.test_manual import prose
 from tests.e2e.harness import REPOSITORY
 
@@ -84,7 +84,7 @@ def _accept_missing_files(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_every_command_line_is_accepted() -> None:
-    pages = [*DOCUMENTS, *REPOSITORY.glob("examples/*/README.md")]
+    pages = [*DOCUMENTS, *API_PAGES, *REPOSITORY.glob("examples/*/README.md")]
     assert [error for page in pages for error in find_errors(page)] == []
 
 

@@ -22,7 +22,9 @@ from tests.platforms.home import home_variables
 from tests.repetitions import sample
 from tests.store.servers import DISTRO, Server, etcd_binary, free_port
 
-DOCUMENTS = sorted([REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md")])
+API_PAGES = sorted((REPOSITORY / "docs/reference/api").glob("*.md"))
+"""Their blocks are signatures and parts of docstrings, which are not programs."""
+DOCUMENTS = sorted({REPOSITORY / "README.md", *(REPOSITORY / "docs").rglob("*.md")} - {*API_PAGES})
 MAKE_ONLY = re.compile(r"make (test|check|docs|format|install|bench|sim|mutants|clean)\b")
 """These commands run this test or take too long. The test only checks that the targets exist."""
 

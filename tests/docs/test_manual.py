@@ -8,11 +8,12 @@ import pytest
 
 from scripts.absolute_links import with_absolute_links
 from scripts.public_api import API_TYPES, PUBLIC
-from tests.docs.test_documents import DOCUMENTS
+from tests.docs.test_documents import API_PAGES, DOCUMENTS
 from tests.e2e.harness import REPOSITORY
 
 DOCS = REPOSITORY / "docs"
-FOR_USERS = [page for page in DOCUMENTS if page.parent.name != "design" and page.name != "python-api.md"]
+PAGES = [*DOCUMENTS, *API_PAGES]
+FOR_USERS = [page for page in PAGES if page.parent.name != "design" and page.name != "python-api.md"]
 
 
 def prose(page: Path) -> str:
@@ -27,9 +28,7 @@ def links(page: Path) -> list[tuple[Path, str]]:
 
 def anchors(page: Path) -> set[str]:
     headings = re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)
-    return {*re.findall(r"^::: (\S+)", prose(page), re.MULTILINE)} | {
-        re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings
-    }
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
 def is_public(name: str) -> bool:
@@ -42,7 +41,7 @@ def is_public(name: str) -> bool:
 def test_every_link_leads_to_a_file_and_a_heading() -> None:
     broken = [
         f"{page.name}: {target}#{anchor}"
-        for page in {*DOCUMENTS, *REPOSITORY.glob("*.md"), REPOSITORY / "benchmarks/README.md"}
+        for page in {*PAGES, *REPOSITORY.glob("*.md"), REPOSITORY / "benchmarks/README.md"}
         for target, anchor in links(page)
         if not target.exists() or (anchor and anchor not in anchors(target))
     ]
@@ -68,7 +67,7 @@ def test_code_is_in_fenced_blocks_where_the_tests_find_it(page: Path) -> None:
 def test_code_blocks_fit_the_width_of_the_site() -> None:
     too_wide = [
         f"{page.name}: {line}"
-        for page in sorted({*DOCUMENTS, *REPOSITORY.glob("*.md")} - {DOCS / "reference/commands.md"})
+        for page in sorted({*PAGES, *REPOSITORY.glob("*.md")} - {DOCS / "reference/commands.md"})
         for block in re.findall(r"(?ms)^```.*?^```$", page.read_text(encoding="utf-8"))
         for line in block.splitlines()
         if len(line) > 82
