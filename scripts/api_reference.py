@@ -160,7 +160,8 @@ def _format_signature(function: Any, name: str) -> str:
 def _format_attribute(attribute: Any) -> str:
     annotation = "" if attribute.annotation is None else f": {attribute.annotation}"
     has_default = attribute.value is not None and "self." not in attribute.source
-    return attribute.name + annotation + (f" = {_format_value(attribute.value)}" if has_default else "")
+    default = f" = {_format_value(attribute.value)}" if has_default else ""
+    return f"{attribute.name}{annotation}{default}"
 
 
 def _format_block(code: str) -> str:
