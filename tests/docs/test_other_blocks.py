@@ -39,7 +39,6 @@ TESTED_IN = {
             "program-rules: # visits.py",
             "program-rules: shop/web:",
             "programs: DATA_DIR",
-            "programs: MENU_URL",
             "programs: POD_PORT_6379",
         ),
         *("scenario-files: time,duration", "scenarios: adopt:", "simulated-nodes: owner:"),
@@ -169,9 +168,8 @@ async def test_a_cluster_accepts_the_settings_and_the_parts_of_manifests() -> No
         autoscaler = yaml.decode(read_block("autoscaling: # hasher.yaml").partition(b"---")[2])
         autoscaler["spec"] |= yaml.decode(read_block("autoscaling: behavior:"))
         await client.create(autoscaler, field_validation="Strict")
-        for entry in ("programs: DATA_DIR", "programs: MENU_URL"):
-            pod = build_pod(spec={"volumes": [{"name": "data"}]}, **yaml.decode(read_block(entry)))
-            await client.create(pod, field_validation="Strict", dry_run=True)
+        pod = build_pod(spec={"volumes": [{"name": "data"}]}, **yaml.decode(read_block("programs: DATA_DIR")))
+        await client.create(pod, field_validation="Strict", dry_run=True)
         await client.apply(find_block("simulation-model: DeviceClass").text)
         pod = await client.create(build_pod(resources={"limits": {"example.com/gpu": "2"}}))
         assert (await client.wait_for(pod, timeout=READY)).spec.node_name == "node-0"
