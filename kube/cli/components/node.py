@@ -146,14 +146,16 @@ async def _create_program_runner(
 def _open_volumes(
     system: ActorSystem, transport: HTTPTransport, directories: PodDirectories
 ) -> ProvisionedVolumes:
-    """From now on, the files of deleted PersistentVolumes are removed. Raises OSError."""
+    """From now on, the files of deleted PersistentVolumes are removed. Raises OSError or ValueError."""
     from kube.kubelet.programs.volumes import open_provisioned_volumes  # noqa: PLC0415  # lazy import: few nodes run host programs
 
-    volumes = open_provisioned_volumes(directories)
     if directories.kept is None:
-        warn(["the files of PersistentVolumes will be lost when this node stops: pass --data-dir"])
-    else:
-        system.components.spawn(partial(VolumeReclaimer, transport, volumes), name="program-volume-reclaimer")
+        raise ValueError(
+            "the cluster would keep the PersistentVolume, but its files would be lost when this node stops: "
+            "pass --data-dir to kube kubelet"
+        )
+    volumes = open_provisioned_volumes(directories)
+    system.components.spawn(partial(VolumeReclaimer, transport, volumes), name="program-volume-reclaimer")
     return volumes
 
 

@@ -2,11 +2,15 @@
 
 import asyncio
 import re
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 import pytest
 
-from kube import Cluster, ConfigurationError, KubeletConfig, write_kubeconfig
+from kube import Cluster, ConfigurationError, ImageRule, KubeletConfig, write_kubeconfig
+from kube.actors import ActorSystem
+from kube.cli.components.node import start_node
+from kube.client.http.transport import HTTPTransport
 from kube.cluster.programs import ClusterPrograms
 from tests.cri.programs.workloads import wait_for_message
 from tests.e2e.harness import first_kubectl
@@ -149,3 +153,25 @@ async def test_pods_that_move_away_from_the_files_of_a_shared_volume_start_with_
         for pod in ("db-0", "second-0"):
             assert await database.count_rows_at_next_start() == 1
             assert "starts on an empty volume" in await wait_for_missing_files(other, pod)
+
+
+@pytest.mark.parametrize("has_directory", [False, True])
+async def test_a_standalone_node_gives_pods_volumes_only_if_it_keeps_their_files(
+    database, tmp_path, has_directory
+):
+    rules = [ImageRule(image=image, run=program) for image, program in database.programs.items()]
+    folder = tmp_path if has_directory else None
+    async with Cluster(nodes=0, listen=("127.0.0.1", 0)) as cluster, AsyncExitStack() as stack:
+        transport = HTTPTransport(cluster.kubeconfig().connection())
+        stack.push_async_callback(transport.aclose)
+        async with ActorSystem() as system:
+            await start_node(
+                system, transport, stack, KubeletConfig(node_name="far"), 0, folder=folder, rules=rules
+            )
+            for name in ("db", "second"):
+                await cluster.client.apply(build_database(name))
+                if has_directory:
+                    assert await database.count_rows_at_next_start() == 1
+                else:
+                    await wait_for_message(cluster.client, f"{name}-0", "would be lost when this node stops")
+                    assert (await cluster.client.get(f"pod/{name}-0")).status.phase == "Pending"
