@@ -1,13 +1,12 @@
 """A restart keeps what a Helm chart has generated."""
 
 import os
-import shutil
 from pathlib import Path
 
 import pytest
 
 from kube import Cluster
-from tests.e2e.harness import missing
+from tests.e2e.harness import find_helm
 
 pytestmark = pytest.mark.long
 
@@ -54,7 +53,7 @@ spec:
 
 @pytest.fixture
 def chart(tmp_path, monkeypatch):
-    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or missing("helm", "not installed")
+    helm = find_helm()
     monkeypatch.setenv("PATH", str(Path(helm).parent), prepend=os.pathsep)
     monkeypatch.setenv("HELM_KUBECONTEXT", "office")
     (folder := tmp_path / "shop" / "templates").mkdir(parents=True)

@@ -128,6 +128,14 @@ with_each_kubectl = pytest.mark.parametrize("kubectl", kubectls(), indirect=True
 """For the tests of what old versions of kubectl do differently, such as discovery, OpenAPI, eviction and streams."""
 
 
+def find_helm() -> str:
+    return (
+        os.environ.get("KUBE_TEST_HELM")
+        or shutil.which("helm")
+        or missing("helm", "not installed, and KUBE_TEST_HELM names none")
+    )
+
+
 def first_kubectl() -> str:
     """Call this before starting anything, because it skips the test if there is no kubectl."""
     program: str = kubectls()[0].values[0]

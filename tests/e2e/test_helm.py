@@ -1,14 +1,12 @@
 """Helm installs, upgrades and removes a chart, and kubectl applies the same manifests from either side."""
 
-import os
-import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import Kubectl, missing
+from tests.e2e.harness import Kubectl, find_helm
 
 pytestmark = pytest.mark.long
 
@@ -21,9 +19,7 @@ Helm = Callable[..., str]
 @pytest.fixture
 def helm(kubectl: Kubectl, namespace: str) -> Helm:
     """Runs a command of Helm, which must succeed unless it ``fails``, in the test's namespace."""
-    program = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or ""
-    if not program:
-        missing("helm", "not installed, and KUBE_TEST_HELM names none")
+    program = find_helm()
 
     def run(command: str, *arguments: str, fails: bool = False) -> str:
         done: subprocess.CompletedProcess[str] = subprocess.run(

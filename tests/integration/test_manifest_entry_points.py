@@ -22,7 +22,7 @@ from kube.cli.up.sources import read_manifests as read_for_kube_up
 from kube.sdk.convert import to_dict
 from kube.shake.manifests import apply_setup_manifests
 from tests.bench.manifests import obj, page_crd
-from tests.e2e.harness import first_kubectl, missing
+from tests.e2e.harness import find_helm, first_kubectl
 from tests.platforms.home import home_variables
 
 pytestmark = pytest.mark.long
@@ -66,7 +66,7 @@ def directory():
 
 @pytest.fixture
 def chart(monkeypatch):
-    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or missing("helm", "not installed")
+    helm = find_helm()
     monkeypatch.setenv("PATH", str(Path(helm).parent), prepend=os.pathsep)
     hook = DEPLOYMENT.replace("{name: NAME}", "{name: hook, annotations: {helm.sh/hook: pre-delete}}")
     files = {

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import REPOSITORY, missing
+from tests.e2e.harness import REPOSITORY, find_helm
 from tests.platforms.home import home_variables
 
 GUIDE = REPOSITORY / "docs/start/testing-operators.md"
@@ -23,9 +23,7 @@ UNTIL_IT_HAS_FAILED = """\
 
 @pytest.mark.long
 def test_the_guides_test_is_short_and_its_failure_names_the_cause(tmp_path: Path) -> None:
-    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or ""
-    if not helm:
-        missing("helm", "not installed, and KUBE_TEST_HELM names none")
+    helm = find_helm()
     source = re.findall(r"^```py\n(.*?)^```", GUIDE.read_text(), re.MULTILINE | re.DOTALL)[0]
     assert len(source.splitlines()) < 15
     source = source.replace(WAIT, UNTIL_IT_HAS_FAILED + WAIT).replace("timeout=10", "timeout=0.1")

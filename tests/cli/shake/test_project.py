@@ -3,7 +3,6 @@
 import json
 import os
 import shlex
-import shutil
 import sys
 from pathlib import Path, PurePosixPath
 
@@ -15,7 +14,7 @@ from kube.cli.shake.project import fill_flags_from_project_layout, find_deployed
 from kube.shake import manifests
 from kube.testing import ShakeSetupError, shake
 from tests.cli.shake.test_command import running
-from tests.e2e.harness import first_kubectl, missing
+from tests.e2e.harness import find_helm, first_kubectl
 from tests.platforms import needs
 from tests.shake.planted import CRD
 
@@ -229,9 +228,7 @@ def test_a_request_that_rbac_refuses_is_a_finding(project: Path) -> None:
 
 
 def test_a_helm_chart_is_rendered_with_its_crds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or ""
-    if not helm:
-        missing("helm", "not installed, and KUBE_TEST_HELM names none")
+    helm = find_helm()
     use(helm, "helm", tmp_path, monkeypatch)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("KUBECONFIG", os.devnull)

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 import threading
@@ -19,7 +18,7 @@ from kube.cli.errors import CommandError
 from kube.cli.up.sources import read_manifests
 from kube.sdk import manifest_reader
 from tests.cri.programs.workloads import build_deployment, build_pod
-from tests.e2e.harness import first_kubectl, missing, wait_until
+from tests.e2e.harness import find_helm, first_kubectl, wait_until
 from tests.platforms.home import home_variables
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: a}\n"
@@ -129,7 +128,7 @@ def test_the_dashboard_is_that_of_the_cluster_in_kubeconfig(tmp_path):
 
 
 def test_kustomizations_and_charts_are_rendered(tmp_path, monkeypatch):
-    helm = os.environ.get("KUBE_TEST_HELM") or shutil.which("helm") or missing("helm", "not installed")
+    helm = find_helm()
     for program in (helm, first_kubectl()):
         monkeypatch.setenv("PATH", str(Path(program).parent), prepend=os.pathsep)
     files = {

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from kube.testing import BlockingClient, KubeServer
-from tests.e2e.harness import REPOSITORY, first_kubectl, said, wait_until
+from tests.e2e.harness import REPOSITORY, find_helm, first_kubectl, said, wait_until
 from tests.platforms import needs
 from tests.real_control_plane import real_control_plane, running_kubelet
 from tests.testing.existing.project import (
@@ -278,7 +278,8 @@ def test_a_test_that_would_destroy_an_older_object_is_skipped(cluster, tmp_path)
     }, output
 
 
-def test_what_a_test_has_orphaned_and_the_hooks_of_its_chart_are_deleted_too(cluster, tmp_path):
+def test_what_a_test_has_orphaned_and_the_hooks_of_its_chart_are_deleted_too(cluster, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(Path(find_helm()).parent), prepend=os.pathsep)
     pod = {"spec": CONTAINERS | {"restartPolicy": "Never"}}
     hook = {"annotations": {"helm.sh/hook": "pre-install"}}
     (tmp_path / "chart/templates").mkdir(parents=True)
@@ -330,6 +331,9 @@ def test_the_objects_of_a_session_fixture_last_and_a_token_keeps_its_identity(cl
 @pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
 def test_an_interrupted_run_leaves_nothing(cluster, tmp_path, name):
     source = """
+        import signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # a script's background job inherits it ignored
+
         def test_forever(kube_server):
             kube_server.client.create(build("Secret", "a"))
             print("has created")
