@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from kube import Client, Cluster, write_kubeconfig
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.testing import serving_certificate
+from tests.apiserver.certificates import issue_certificate
 from tests.dashboard.browser import chromium, programs
 from tests.docs.test_documents import blocks, commands, save_files
 from tests.e2e.harness import REPOSITORY, missing
@@ -109,10 +109,10 @@ async def test_the_browser_gets_a_streaming_list_and_resumes(cluster, tmp_path):
 async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trusts(tmp_path):
     if programs() is None:
         missing("chromium", "Chromium and chromedriver are not installed")
-    pair = serving_certificate()
-    (tmp_path / "localhost.pem").write_text(pair.certificate)
-    (tmp_path / "localhost-key.pem").write_text(pair.key)
-    key = x509.load_pem_x509_certificate(pair.certificate.encode()).public_key()
+    certificate, private_key = issue_certificate(("localhost",))
+    (tmp_path / "localhost.pem").write_bytes(certificate)
+    (tmp_path / "localhost-key.pem").write_bytes(private_key)
+    key = x509.load_pem_x509_certificate(certificate).public_key()
     trusted = b64encode(sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest())
     (tmp_path / "tokens").write_text("secret,admin,1,system:masters")
     (command,) = re.findall(r"kube (up --tls-.*)", code("sh", "mkcert"))
@@ -126,6 +126,14 @@ async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trus
             (async () => {
                 for await (const event of events("secret", "/api/v1/namespaces/default/configmaps?watch=true"))
                     seen += event.object.metadata.name === "red";
+            })();
+    """
+    leave = """
+        window.left = 0;
+        for (let number = 0; number < 50; number++)
+            (async () => {
+                for (let turn = 0; turn < 14; turn++, left++)
+                    for await (const event of events("secret", `/api/v1/namespaces?watch=true&n=${number}`)) break;
             })();
     """
     try:
@@ -142,6 +150,11 @@ async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trus
             await client.create(web("red"))
             await browser.until("seen === 200")
             assert await browser.run('return fetch("/version").then((response) => response.status)') == 200
+            # Chromium would stop at 256 if the watches stayed open.
+            await browser.run(code("js", "async function* events") + leave)
+            await browser.until("window.left === 700")
+            await client.delete(ConfigMap, "red")
+            await browser.until("seen === 400")
     finally:
         up.terminate()
         await up.communicate()

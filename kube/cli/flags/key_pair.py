@@ -1,11 +1,15 @@
 """Reads --tls-cert-file and --tls-private-key-file."""
 
+from collections.abc import Callable
 from pathlib import Path
 
 import click
+from cryptography import x509
 
-from kube.apiserver.http.tls import create_server_context
+from kube.apiserver.http.tls import create_server_context, list_alternative_names
 from kube.apiserver.pki import KeyPair
+from kube.base.clock import SystemClock
+from kube.base.wire import pem
 from kube.cli.errors import CommandError
 
 
@@ -15,9 +19,39 @@ def load_key_pair(certificate: Path | None, key: Path | None) -> KeyPair | None:
         return None
     if certificate is None or key is None:
         raise click.UsageError("--tls-cert-file and --tls-private-key-file must be given together")
+    pair = KeyPair(
+        _read_file("--tls-cert-file", certificate, pem.normalize_certificates),
+        _read_file("--tls-private-key-file", key, pem.normalize_private_key),
+    )
     try:
-        pair = KeyPair(certificate.read_bytes(), key.read_bytes())
         create_server_context(pair, b"")
     except (OSError, ValueError) as error:
         raise CommandError(f"--tls-cert-file {certificate}: {error}") from None
     return pair
+
+
+def _read_file(flag: str, path: Path, normalize: Callable[[bytes], bytes]) -> bytes:
+    try:
+        return normalize(path.read_bytes())
+    except (OSError, ValueError) as error:
+        raise CommandError(f"{flag} {path}: {error}") from None
+
+
+def check_browser_certificate(content: bytes) -> None:
+    """Raises CommandError unless browsers can use the certificate while pods keep the cluster's."""
+    certificate = x509.load_pem_x509_certificate(content)
+    names = list_alternative_names(certificate)
+    if addresses := [each.value for each in names if isinstance(each, x509.IPAddress)]:
+        cause = (
+            f"names the address {addresses[0]}, so pods and other clients that connect by an address would get it, "
+            "although they trust only the cluster's CA"
+        )
+    elif not names:
+        cause = "has no subject alternative name, which browsers need"
+    elif certificate.not_valid_after_utc.timestamp() < SystemClock().now():
+        cause = f"expired on {certificate.not_valid_after_utc:%Y-%m-%d}"
+    else:
+        return
+    raise CommandError(
+        f"--tls-cert-file: the certificate {cause}. Make a new one for host names only, as with: mkcert localhost"
+    )

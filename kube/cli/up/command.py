@@ -239,7 +239,7 @@ GROUPS: Final = {
 @click.option(
     "--tls-cert-file",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="A certificate that browsers trust, such as one of mkcert. Clients that connect by its names get it.",
+    help="A certificate for host names that browsers trust, such as one of mkcert. Clients that connect by its names get it.",
 )
 @click.option(
     "--tls-private-key-file", type=click.Path(path_type=Path, dir_okay=False, exists=True), help="Its key."
@@ -453,11 +453,13 @@ def _settings_from_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, A
     return {name: value for name, value in settings.items() if name not in defaults} | {"snapshot": snapshot}
 
 
-def _read_serving_certificate(certificate: Path | None, key: Path | None) -> tuple[bytes, bytes] | None:
-    from kube.cli.flags.key_pair import load_key_pair  # noqa: PLC0415  # lazy import: few clusters need it
+def _read_serving_certificate(certificate: Path | None, key: Path | None) -> tuple[bytes, bytes]:
+    from kube.cli.flags.key_pair import check_browser_certificate, load_key_pair  # noqa: PLC0415  # lazy import: few clusters need it
 
     pair = load_key_pair(certificate, key)
-    return None if pair is None else (pair.certificate, pair.key)
+    assert pair is not None
+    check_browser_certificate(pair.certificate)
+    return pair.certificate, pair.key
 
 
 def _read_encryption_config(file: Path) -> bytes:

@@ -5,15 +5,9 @@ import json
 import ssl
 import time
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime, timedelta
-from ipaddress import ip_address
 
 import httpx
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -28,6 +22,7 @@ from kube.base.chance import SeededRandom
 from kube.base.wire.http2 import frames, hpack
 from kube.base.wire.http2.frames import ErrorCode
 from kube.types import Tuning
+from tests.apiserver.certificates import issue_certificate
 from tests.apiserver.http2 import StreamResetError, connect
 from tests.apiserver.test_server import echo
 from tests.store.waiting import until
@@ -84,10 +79,9 @@ async def read_names(watch, count):
 
 @pytest.mark.parametrize(("disabled", "version"), [(False, "HTTP/2"), (True, "HTTP/1.1")])
 async def test_a_client_gets_http2_unless_it_is_disabled(disabled, version):
-    async with start_cluster(tuning=Tuning(disable_http2_serving=disabled)) as cluster:
-        context = ssl.create_default_context(cadata=cluster._api.authority.certificate.decode())
-        async with httpx.AsyncClient(http2=True, verify=context, trust_env=False) as client:
-            response = await client.get(cluster.url + MAPS, headers=ADMIN)
+    tuning = Tuning(disable_http2_serving=disabled)
+    async with start_cluster(tuning=tuning) as cluster, connect_with_httpx(cluster) as client:
+        response = await client.get(MAPS, headers=ADMIN)
     assert (response.status_code, response.http_version) == (200, version)
 
 
@@ -138,8 +132,28 @@ async def test_a_connection_outlasts_any_number_of_cancelled_watches():
 async def test_a_client_without_credentials_gets_one_response_for_each_connection(headers):
     async with start_cluster() as cluster, connect(port_of(cluster)) as client:
         assert (await client.send("GET", MAPS, headers).read())[0] in (401, 403)
-        assert client.goaway == ErrorCode.NO_ERROR
         await client.wait_until(lambda: client.is_closed)
+        assert client.goaway == ErrorCode.NO_ERROR
+
+
+def connect_with_httpx(cluster):
+    context = ssl.create_default_context(cadata=cluster._api.authority.certificate.decode())
+    return httpx.AsyncClient(http2=True, verify=context, trust_env=False, base_url=cluster.url, timeout=30)
+
+
+async def test_httpx_reads_the_responses_that_end_their_connections():
+    async with start_cluster() as cluster, connect_with_httpx(cluster) as client:
+        for _ in range(2):
+            assert (await client.get("/version")).status_code == 200
+            assert (await client.get(MAPS, headers={"authorization": "Bearer wrong"})).status_code == 401
+
+
+@pytest.mark.parametrize(("path", "size", "status"), [("/missing", 900_000, 404), (MAPS, 5_000_000, 413)])
+async def test_httpx_reads_a_rejection_that_precedes_the_end_of_its_body(path, size, status):
+    async with start_cluster() as cluster, connect_with_httpx(cluster) as client:
+        for _ in range(2):
+            response = await client.post(path, headers=ADMIN, json={"data": {"a": "x" * size}})
+            assert response.status_code == status
 
 
 async def test_without_its_feature_gate_an_anonymous_client_keeps_its_connection():
@@ -367,19 +381,3 @@ async def test_a_given_certificate_serves_its_names_and_the_kubeconfig_still_wor
             )
             writer.close()
             await writer.wait_closed()
-
-
-def issue_certificate(names):
-    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
-    subject = x509.Name.from_rfc4514_string("CN=mine")
-    alternatives = [
-        x509.IPAddress(ip_address(each)) if each[0].isdigit() else x509.DNSName(each) for each in names
-    ]
-    builder = x509.CertificateBuilder(
-        subject, subject, key.public_key(), 1, now - timedelta(1), now + timedelta(1)
-    )
-    certificate = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False).sign(
-        key, SHA256()
-    )
-    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-    return certificate.public_bytes(Encoding.PEM), private

@@ -13,3 +13,5 @@ class Http2Limits(Struct, frozen=True, kw_only=True):
     connection_window: int = 4_194_304
     max_header_list: int = 65_536
     min_ping_interval: float | None = 5.0
+    resets_unfinished_requests: bool = True
+    """Whether a response that precedes the end of its request resets the stream. curl and httpx then lose it."""

@@ -334,7 +334,7 @@ def test_a_broken_connection_notifies_its_calls() -> None:
     "pieces",
     [
         pytest.param([setting(99, 1)] * 1_100, id="settings"),
-        pytest.param([frames.encode_frame(frames.PRIORITY, 0, 1, bytes(5))] * 1_100, id="priorities"),
+        pytest.param([frames.encode_frame(frames.PRIORITY, 0, 1, bytes(5))] * 10_100, id="priorities"),
         pytest.param([frames.encode_frame(frames.DATA, 0, 1)] * 1_100, id="data that is empty"),
         pytest.param(
             [
@@ -365,6 +365,15 @@ def test_floods_end_the_connection(pieces: list[bytes]) -> None:
     peer.open(1)
     peer.send(*pieces)
     assert peer.farewell()[0] is ErrorCode.ENHANCE_YOUR_CALM
+
+
+def test_a_browser_may_reorder_and_cancel_any_number_of_watches() -> None:
+    peer = Peer()
+    for stream in range(1, 20_001, 2):
+        peer.connection.send_headers(peer.open(stream, END).stream, HEAD)
+        priority = frames.encode_frame(frames.PRIORITY, 0, stream, bytes(5))
+        peer.send(priority * 3, frames.encode_rst_stream(stream, ErrorCode.CANCEL))
+    assert not peer.connection.closed
 
 
 def test_resets_are_allowed_in_proportion_to_responses() -> None:
