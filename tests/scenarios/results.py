@@ -98,7 +98,7 @@ def input_pod(workload="web", *reasons, node="a1", is_displaced=True, name="", *
 
 def trial(measured, *input_pods, **fields):
     defaults = {
-        **dict.fromkeys(("omissions", "nodes", "pods"), ()),
+        **dict.fromkeys(("omissions", "nodes", "pods", "unmatched_rules"), ()),
         **{
             name: {}
             for name in ("added_workloads", "pods_by_workload", "changed", "unfinished", "unstarted_jobs")
