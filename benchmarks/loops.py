@@ -5,7 +5,7 @@ import gc
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 PLAIN_LOOPS: Final[dict[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {"asyncio": asyncio.run}
 if sys.platform != "win32":
@@ -14,7 +14,6 @@ if sys.platform != "win32":
     PLAIN_LOOPS["uvloop"] = uvloop.run
 run_on_fastest_loop: Final = PLAIN_LOOPS.get("uvloop", asyncio.run)
 
-T = TypeVar("T")
 GC_THRESHOLDS: Final = (20_000, 125, 100)
 """The GC thresholds of `kube up`. They are duplicated here because older checkouts keep them in another module."""
 
@@ -33,7 +32,7 @@ def collector_of_kube_up() -> Iterator[None]:
         gc.unfreeze()
 
 
-def run_as_kube_up(main: Coroutine[Any, Any, T]) -> T:
+def run_as_kube_up[T](main: Coroutine[Any, Any, T]) -> T:
     """Run on uvloop, except on Windows, and with less frequent garbage collection."""
     with collector_of_kube_up():
         return run_on_fastest_loop(main)

@@ -10,7 +10,7 @@ from typing import Any
 
 import griffe
 
-from scripts.public_api import ROOT, list_members, load_public_objects
+from scripts.public_api import ROOT, format_type_parameters, list_members, load_public_objects
 
 DIRECTORY = ROOT / "docs/reference/api"
 PAGES = {
@@ -192,8 +192,9 @@ def _list_bases(cls: Any) -> Iterator[str]:
 
 def _format_declaration(path: str, constructor: Any) -> str:
     name = _get_name(path)
-    bases = ", ".join(dict.fromkeys(_list_bases(load_public_objects()[path])))
-    statement = f"class {name}({bases})" if bases else f"class {name}"
+    cls = load_public_objects()[path]
+    bases = ", ".join(dict.fromkeys(_list_bases(cls)))
+    statement = f"class {name}{format_type_parameters(cls)}" + (f"({bases})" if bases else "")
     return statement if constructor is None else f"{statement}\n\n{_format_call(name, constructor, '')}"
 
 

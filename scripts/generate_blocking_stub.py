@@ -48,7 +48,7 @@ class BlockingClient(BlockingProxy):
 RESULTS = {
     r"Coroutine\[Any, Any, (.*)\]": r"\1",
     r"ClientWatch\[(.*)\]": r"BlockingStream[WatchEvent[\1]]",
-    r"AsyncGenerator\[(.*), None\]": r"BlockingStream[\1]",
+    r"AsyncGenerator\[(.*)\]": r"BlockingStream[\1]",
     r"AsyncIterator\[(.*)\]": r"BlockingContext[\1]",
 }
 """Maps the result of an asynchronous method to that of the blocking one."""

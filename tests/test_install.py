@@ -11,7 +11,6 @@ import zipfile
 from pathlib import Path
 
 import pytest
-import yaml
 
 ROOT = Path(__file__).parents[1]
 PROJECT = """
@@ -34,17 +33,16 @@ def build_editable(directory, *_, **__):
 """
 
 
-def test_the_classifiers_the_workflow_and_the_manual_name_the_supported_pythons():
+def test_the_classifiers_the_set_up_and_the_manual_name_the_required_python():
     def read(name):
         return (ROOT / name).read_text(encoding="utf-8")
 
-    versions = read(".ci/pythons").split()
+    version = read(".python-version").strip()
     project = tomllib.loads(read("pyproject.toml"))["project"]
-    workflow = yaml.safe_load(read(".github/workflows/ci.yaml"))
-    assert re.findall(r"Python :: (3\.\d+)", str(project["classifiers"])) == versions
-    assert project["requires-python"] == f">={versions[0]}"
-    assert workflow["jobs"]["test"]["strategy"]["matrix"]["python"] == versions
-    assert f"With Python {versions[0]} to {versions[-1]}," in read("docs/reference/platforms.md")
+    assert re.findall(r"Python :: (3\.\d+)", str(project["classifiers"])) == [version]
+    assert project["requires-python"] == f">={version}"
+    for name in ("README.md", "docs/start/install.md", "scripts/venv"):
+        assert f"Python {version} or later" in read(name)
 
 
 def write_wheel(directory, release, metadata=""):

@@ -61,7 +61,7 @@ def test_the_users_environment_is_used_and_never_deleted(checkout):
     for each in (checkout, copy):
         assert make(each, "up", f"VENV={own}").endswith(f"{each}/kube\n")
     (own / "bin/python").unlink()
-    assert "has no Python 3.11 or later. Move or delete it" in make(copy, "up", f"VENV={own}")
+    assert "has no Python 3.15 or later. Move or delete it" in make(copy, "up", f"VENV={own}")
     assert "stays" in make(copy, "clean", f"VENV={own}")
     assert (own / "notes").exists()
 

@@ -15,8 +15,6 @@ jobs:
     steps:
     - uses: actions/checkout@v7
     - uses: actions/setup-python@v7
-      with:
-        python-version: "3.11"
     - run: make check types-darwin types-win32 docs
     - if: startsWith(github.ref, 'refs/tags/v')
       uses: actions/upload-pages-artifact@v4
@@ -28,14 +26,11 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
     - uses: actions/checkout@v7
     - uses: actions/setup-python@v7
-      with:
-        python-version: ${{ matrix.python }}
     # These run the quick and medium tests without the Makefile, which needs a POSIX system.
     - run: python -m pip install --constraint constraints.txt --editable ".[dev]"
     - run: python -m pytest -n auto -m "not long and not slow"
@@ -48,8 +43,6 @@ jobs:
     steps:
     - uses: actions/checkout@v7
     - uses: actions/setup-python@v7
-      with:
-        python-version: "3.11"
     - run: make test-long test-mutants
 
   # Building runs code from many packages, so it must not have the permission to publish.
@@ -59,8 +52,6 @@ jobs:
     steps:
     - uses: actions/checkout@v7
     - uses: actions/setup-python@v7
-      with:
-        python-version: "3.11"
     - run: python -m pip install build twine
     - name: Make the README's links absolute, for the package index
       run: python -m scripts.absolute_links "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" "$GITHUB_REF_NAME"

@@ -10,11 +10,9 @@ import struct
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from benchmarks.store.extras import hpack
-
-R = TypeVar("R")
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
@@ -311,10 +309,7 @@ class Duplex(Connection):
         raise RpcError(f"stream {stream} ended")
 
 
-C = TypeVar("C", bound=Connection)
-
-
-async def connect(port: int, make: Callable[[], C]) -> C:
+async def connect[C: Connection](port: int, make: Callable[[], C]) -> C:
     """Raises the connection's error if it fails."""
     _, connection = await asyncio.get_running_loop().create_connection(make, "127.0.0.1", port)
     try:
@@ -325,7 +320,7 @@ async def connect(port: int, make: Callable[[], C]) -> C:
     return connection
 
 
-async def during(work: Awaitable[R], connections: Sequence[Connection]) -> R:
+async def during[R](work: Awaitable[R], connections: Sequence[Connection]) -> R:
     """Return the result of ``work``, or raise the error of a connection that fails first."""
     done: asyncio.Future[R] = asyncio.ensure_future(work)
     failures = [connection.failed for connection in connections]

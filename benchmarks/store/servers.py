@@ -129,7 +129,7 @@ async def find_leader(ports: Iterable[int]) -> int | None:
     for port in ports:
         try:
             said = await call(port, "/etcdserverpb.Maintenance/Status", b"")
-        except (OSError, RpcError):
+        except OSError, RpcError:
             continue
         status = messages.StatusResponse.FromString(said)
         if status.leader and status.leader == status.header.member_id:

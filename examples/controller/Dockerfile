@@ -1,5 +1,5 @@
 # README.md says how to put kube-actors into wheels/.
-FROM python:3.13-slim
+FROM python:3.15-slim
 COPY wheels /wheels
 RUN pip install --no-cache-dir /wheels/*.whl
 WORKDIR /app

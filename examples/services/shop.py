@@ -43,7 +43,7 @@ async def call(session: aiohttp.ClientSession, method: str, order: Any = None) -
                 return web.Response(
                     status=response.status, body=await response.read(), content_type=response.content_type
                 )
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             await asyncio.sleep(RETRY_SECONDS)
     raise web.HTTPServiceUnavailable
 

@@ -4,7 +4,7 @@ import math
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -43,8 +43,6 @@ from kube.controllers.framework.missed import WatchHandlerRetrier
 from kube.controllers.initializers import NewController, is_built_in
 from kube.controllers.names import EVENT_SOURCES, QUEUES, SERVICE_ACCOUNTS, select_enabled_controllers
 
-R = TypeVar("R")
-
 
 class WaitSynced(Request[None]):
     """A request that is answered once all informer caches have synced."""
@@ -76,7 +74,7 @@ the requests of other reconciles.
 """
 
 
-async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
+async def gather_api_calls[R](calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
     """Implements ``Environment.gather`` on the event loop. The calls start in the given order. If the caller
     is cancelled, so are all calls.
 
@@ -107,7 +105,7 @@ async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[
     return results
 
 
-async def _gather_host_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
+async def _gather_host_calls[R](calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
     return await gather_api_calls([partial(call_in_host_task, call) for call in calls])
 
 

@@ -98,7 +98,7 @@ def _query_jq_subprocess(process: Popen[bytes], question: bytes, *, is_new: bool
         process.stdin.write(question)
         process.stdin.flush()
         return process.stdout.readline()
-    except (OSError, ValueError):  # the pipe is broken, or closed
+    except OSError, ValueError:  # the pipe is broken, or closed
         return b""
     finally:
         limit.cancel()

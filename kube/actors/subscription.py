@@ -1,6 +1,6 @@
 """Subscribes an actor to the objects of one kind."""
 
-from typing import Any, Generic
+from typing import Any
 
 from msgspec import Struct
 
@@ -10,18 +10,19 @@ from kube.actors.runtime.ref import get_mailbox, wait_for_room
 from kube.apimachinery.errors import ApiError, ignoring_errors
 from kube.base.cause import because
 from kube.client.cache.informer import Informer
+from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T
 from kube.client.typed import Selector, TypedClient
 
 
-class Added(Struct, Generic[T], frozen=True):
+class Added[T: HasMetadata = Any](Struct, frozen=True):
     """An object existed when the subscription began, was created, or has begun to match the selectors."""
 
     object: T
     """The object."""
 
 
-class Modified(Struct, Generic[T], frozen=True):
+class Modified[T: HasMetadata = Any](Struct, frozen=True):
     """An object has changed."""
 
     object: T
@@ -30,7 +31,7 @@ class Modified(Struct, Generic[T], frozen=True):
     """The object before the change."""
 
 
-class Deleted(Struct, Generic[T], frozen=True):
+class Deleted[T: HasMetadata = Any](Struct, frozen=True):
     """An object was deleted, or no longer matches the selectors."""
 
     object: T

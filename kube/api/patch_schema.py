@@ -4,12 +4,11 @@ Source of the semantics: the ``patchStrategy`` and ``patchMergeKey`` tags, and
 ``LookupPatchMetadataForStruct`` of k8s.io/apimachinery/pkg/util/strategicpatch.
 """
 
-from functools import cache
+from functools import cache, cached_property
 
 from kube.api.schema import GoType, SchemaField, fields_of, has_type_meta
 from kube.apimachinery.patch.errors import UnknownFieldError
 from kube.apimachinery.patch.strategic import UNTYPED, PatchSchema
-from kube.base.on_demand import cached_property
 
 _TYPE_META = ("kind", "apiVersion")
 

@@ -199,7 +199,7 @@ def _is_unset_zero(value: Any, form: Any) -> bool:
     return _ZERO_VALUE.fullmatch(value) is not None if get_args(form)[0] is Duration else not value
 
 
-def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:
+def decode_file[F](data: bytes, source: str, form: type[F], decode: Decode | None = None) -> F:
     """Decodes the document in ``data``. Raises ConfigFileError."""
     return ConfigFile(data, source).decode(form, decode)
 

@@ -4,7 +4,7 @@ They return candidates, which include all matches. The caller still has to match
 """
 
 from collections.abc import Hashable, Iterable
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 from kube.apimachinery.labels import DOUBLE_EQUALS, EQUALS, IN, Labels, Selector
 
@@ -13,7 +13,7 @@ _Label = tuple[str, str]
 _NO_LABEL: _Label = ("", "")
 
 
-class _KeysByLabel(Generic[K]):
+class _KeysByLabel[K: Hashable]:
     def __init__(self) -> None:
         self._buckets: dict[_Label, dict[K, None]] = {}
 

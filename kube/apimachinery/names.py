@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 
 Complaints = tuple[str, ...]
-Check = TypeVar("Check", bound=Callable[..., Complaints])
 NameCheck = Callable[[str, bool], Complaints]
 """Checks an object's name or, if the second argument is true, the prefix of a generated name."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cache, partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -29,8 +29,6 @@ IGNORE: Final = "Ignore"
 WARN: Final = "Warn"
 STRICT: Final = "Strict"
 
-T = TypeVar("T")
-
 
 class DecodeError(ValueError):
     """Raised if the bytes cannot be decoded as the requested type. The message matches that of Go's decoder."""
@@ -40,7 +38,7 @@ class DecodeError(ValueError):
         self.mismatch = mismatch
 
 
-class DecodeResult(msgspec.Struct, Generic[T], frozen=True):
+class DecodeResult[T](msgspec.Struct, frozen=True):
     """A decoded object, with messages such as `unknown field "spec.x"` and `duplicate field "spec.y"`."""
 
     object: T
@@ -87,7 +85,7 @@ encode_into: Final = _ENCODER.encode_into
 """Encodes JSON into a bytearray at an offset."""
 
 
-def ensure_decoder(kind: type[T]) -> type[T]:
+def ensure_decoder[T](kind: type[T]) -> type[T]:
     """Creates the type's msgspec decoder under a lock, and returns the type.
 
     msgspec creates decoders without a lock. So write ``msgspec.convert(tree, ensure_decoder(kind))`` if
@@ -101,7 +99,7 @@ def encode_input(value: Any) -> bytes:
     """Encodes a value of unknown depth. Raises ApiError (400) if it is nested too deeply, or contains itself."""
     try:
         return jsontext.require_limited_depth(encode(value))
-    except (RecursionError, jsontext.JsonLimitError):
+    except RecursionError, jsontext.JsonLimitError:
         raise bad_request(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 
@@ -113,7 +111,7 @@ def is_json_equal(new: Any, old: Any) -> bool:
 _DECODE_EXCEPTIONS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 
-def decode(kind: type[T], data: bytes) -> T:
+def decode[T](kind: type[T], data: bytes) -> T:
     """Decodes an object leniently, as needed for data stored by earlier releases. Unknown and duplicate
     fields are ignored.
 
@@ -126,7 +124,7 @@ def decode(kind: type[T], data: bytes) -> T:
     return found
 
 
-def decode_strict(
+def decode_strict[T](
     kind: type[T], data: bytes, mode: str = STRICT, *, encoded: bool = False, converts: bool = False
 ) -> DecodeResult[T]:
     """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. The caller

@@ -139,7 +139,7 @@ def _parse_timestamp(text: str, layout: str) -> datetime:
             int(year), int(month), int(day), int(hour), int(minute), int(second), micro, tzinfo=UTC
         )
         return local - _parse_zone_offset(zone)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise _out_of_range_error(text, match) from None
 
 

@@ -5,7 +5,7 @@ Source: k8s.io/apimachinery/pkg/watch. On the wire an event is `meta.v1.WatchEve
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, Literal, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, NoReturn
 
 import msgspec
 
@@ -19,10 +19,8 @@ DELETED: Final = "DELETED"
 BOOKMARK: Final = "BOOKMARK"
 ERROR: Final = "ERROR"
 
-T = TypeVar("T")
 
-
-class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
+class WatchEvent[T](msgspec.Struct, frozen=True):
     """A change to a watched object.
 
     The content of `object` depends on the event type:

@@ -22,7 +22,7 @@ _POLL_SECONDS: Final = 1.0
 _RETRY_SECONDS: Final = 10.0
 
 
-def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
+def make_file_poller[T](path: Path, data: bytes, read: Callable[[bytes], T]) -> Changes[T]:
     """Returns a function that polls a file. ``data`` is its initial content. ``read`` parses each new version
     and may raise ConfigurationError.
     """
@@ -39,7 +39,7 @@ def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Cha
     return read_file_if_changed
 
 
-async def reload_on_change(
+async def reload_on_change[T](
     name: str, changes: Changes[T], use: Callable[[T], Awaitable[None]], clock: Clock, metrics: Metrics
 ) -> None:
     """Polls a file and applies each new version. An invalid version is logged and ignored.

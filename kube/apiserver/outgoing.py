@@ -4,7 +4,7 @@ remote kubelets.
 
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
@@ -18,7 +18,7 @@ from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.metrics import Metrics
-from kube.base.on_demand import LazyModule, cached_property
+from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     import socket

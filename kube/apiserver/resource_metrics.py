@@ -142,7 +142,7 @@ class SummaryFetcher:
                 page = await kubelet.get_endpoint_content(
                     _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",), "pod": pods}
                 )
-            except (RuntimeServiceError, ApiError):
+            except RuntimeServiceError, ApiError:
                 continue
             found[name] = None if page is None else _DECODER.decode(page[1])
         responses = await asyncio.gather(*map(self._fetch_remote_summary, others))
@@ -161,7 +161,7 @@ class SummaryFetcher:
                 if isinstance(body, AsyncGenerator):
                     body = b"".join([piece async for piece in body])
                 return _DECODER.decode(body) if isinstance(body, bytes) else None
-        except (ApiError, OSError, TimeoutError, msgspec.DecodeError):
+        except ApiError, OSError, TimeoutError, msgspec.DecodeError:
             return None
 
 

@@ -114,7 +114,7 @@ async def _can_send_alerts(context: ssl.SSLContext, seconds: float) -> bool:
                 await asyncio.get_running_loop().connect_accepted_socket(
                     asyncio.Protocol, server, ssl=alerting, ssl_handshake_timeout=seconds
                 )
-            except (TypeError, AttributeError):  # the loop may not have taken over the socket
+            except TypeError, AttributeError:  # the loop may not have taken over the socket
                 server.close()
                 raise
     except ssl.SSLError:  # OpenSSL has seen the message

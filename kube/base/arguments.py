@@ -20,7 +20,6 @@ from typing import (
     Final,
     Literal,
     NoReturn,
-    ParamSpec,
     TypeVar,
     Union,
     cast,
@@ -30,9 +29,7 @@ from typing import (
 
 from kube.base.spelling import TYPO, find_nearest_name
 
-P = ParamSpec("P")
 C = TypeVar("C", bound=type)
-F = TypeVar("F", bound=Callable[..., None])
 Conversions = Mapping[str, Callable[[Any], Any]]
 """Maps argument names to converters for values of the wrong type. A converter rejects a value by raising
 TypeError or ValueError.
@@ -80,7 +77,7 @@ def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> Typ
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
 
 
-def explain_unknown_arguments(constructor: F) -> F:
+def explain_unknown_arguments[F: Callable[..., None]](constructor: F) -> F:
     """A decorator for ``__init__`` that raises ``unknown_argument_error`` instead of Python's own."""
     known = list(inspect.signature(constructor).parameters)[1:]
 
@@ -123,7 +120,7 @@ def reject_use_as_path(cls: type, name: str, hint: str) -> None:
     setattr(cls, name, Descriptor())
 
 
-def with_signature_of(
+def with_signature_of[**P](
     _: Callable[P, object],
 ) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
     """Gives the decorated method the signature of another callable, for type checkers and editors."""

@@ -2,16 +2,14 @@
 
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
 """The byte limit applies only to queues with more items than this."""
 
 
-class QueueByteLimitTracker(Generic[T]):
+class QueueByteLimitTracker[T]:
     """Enforces a byte limit on a FIFO queue. Callers need not report removed items, because the tracker
     infers them from the queue's length.
     """

@@ -9,7 +9,7 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Callable
 from os import getpid
 from threading import Lock
-from typing import Any, Final, TypeVar, TypeVarTuple, cast
+from typing import Any, Final, TypeVar, cast
 from weakref import WeakValueDictionary
 
 import msgspec
@@ -17,7 +17,6 @@ import msgspec
 K = TypeVar("K")
 V = TypeVar("V")
 F = TypeVar("F", bound=Callable[..., Any])
-Values = TypeVarTuple("Values")
 
 MAX_BYTES: Final = 1 << 20
 _MAX_ENTRY_SIZE_DIVISOR: Final = 64
@@ -42,7 +41,7 @@ def estimate_size_bytes(value: object) -> int:
         return len(value)
     try:
         return len(_encode_for_sizing(value))
-    except (ValueError, OverflowError, TypeError):  # for example, a lone surrogate or a huge integer
+    except ValueError, OverflowError, TypeError:  # for example, a lone surrogate or a huge integer
         return len(repr(value))
 
 
@@ -178,7 +177,7 @@ def create_recent_results() -> list[tuple[Any, Any]]:
     return known
 
 
-def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
+def memoize_recent_calls[*Values, V](function: Callable[[*Values], V]) -> Callable[[*Values], V]:
     """Memoizes the last few calls of a pure function, comparing the arguments by equality.
 
     This suits functions of pod specs: many pods have equal specs, and comparing them is cheaper than

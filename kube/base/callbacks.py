@@ -11,11 +11,9 @@ import traceback
 from collections.abc import Callable
 from functools import partial
 from types import FunctionType, MethodType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.base.errors import HostFunctionError
-
-T = TypeVar("T")
 
 _ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
@@ -41,7 +39,7 @@ def require_plain_callback(what: str, function: object) -> None:
     require_non_async_function(what, function)
 
 
-def call_host_function(function: Callable[..., T], *arguments: Any) -> T:
+def call_host_function[T](function: Callable[..., T], *arguments: Any) -> T:
     """Calls a user's function. Raises only an ``Exception``; see ``to_exception``."""
     try:
         return function(*arguments)

@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections import Counter as Tally
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, TypeVar
 
 from kube.base.logging import get_logger
 
@@ -129,7 +129,7 @@ class Histogram:
 C = TypeVar("C", Counter, Gauge, Histogram)
 
 
-class MetricFamily(Generic[C]):
+class MetricFamily[C: (Counter, Gauge, Histogram)]:
     """A metric with one time series per combination of label values."""
 
     __slots__ = ("_bytes", "_children", "_has_warned", "_indexes", "_make", "help", "kind", "labels", "name")

@@ -16,33 +16,11 @@ modules only when they start a cluster. This keeps ``--help``, ``kube up --detac
 fast. Likewise, ``kube --help`` imports no command, and the resource table imports no API type.
 """
 
-import sys
 from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, cached_property
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING or sys.version_info >= (3, 12):
-    from functools import cached_property as cached_property  # noqa: PLC0414  # re-export
-else:
-
-    class cached_property:  # noqa: N801  # the standard library's name
-        """A lock-free ``cached_property``. In Python 3.11, all instances share one lock, so a slow
-        computation in a thread could block the event loop.
-        """
-
-        def __init__(self, compute: Callable[[Any], Any]) -> None:
-            self._compute = compute
-            self.__doc__ = compute.__doc__
-
-        def __set_name__(self, owner: type, name: str) -> None:
-            self._name = name
-
-        def __get__(self, instance: object, owner: type | None = None) -> Any:
-            if instance is None:
-                return self
-            return instance.__dict__.setdefault(self._name, self._compute(instance))
+from typing import Any
 
 
 @cache

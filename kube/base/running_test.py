@@ -2,9 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 ERROR_LISTENERS: Final[list[Callable[[BaseException], None]]] = []
 """The last one gets the errors that a cluster isolates, so that they can't reach the test by themselves."""
@@ -20,7 +18,7 @@ def report_error(error: BaseException) -> None:
 
 
 @contextmanager
-def listening(listeners: list[Callable[[T], None]], listener: Callable[[T], None]) -> Iterator[None]:
+def listening[T](listeners: list[Callable[[T], None]], listener: Callable[[T], None]) -> Iterator[None]:
     listeners.append(listener)
     try:
         yield

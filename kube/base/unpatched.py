@@ -7,7 +7,7 @@ if it is active during this import.
 
 import asyncio as _shared
 from importlib.machinery import BuiltinImporter
-from importlib.util import module_from_spec, spec_from_loader
+from importlib.util import module_from_spec
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, cast
 
@@ -24,7 +24,7 @@ def _copy_asyncio() -> ModuleType:
 
 
 def _load_time() -> ModuleType:
-    module = module_from_spec(cast("Any", spec_from_loader("time", BuiltinImporter)))
+    module = module_from_spec(cast("Any", BuiltinImporter.find_spec("time")))
     BuiltinImporter.exec_module(module)
     return module
 

@@ -116,7 +116,7 @@ def parse_double(text: str) -> float | None:
         return None
     try:
         value = float.fromhex(text) if "x" in text.lower() else float(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return None if math.isinf(value) and "inf" not in text.lower() else value
 

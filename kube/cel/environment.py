@@ -99,7 +99,7 @@ class Program:
                 raise CostExceeded("operation cancelled: actual cost limit exceeded")
         except KeyError as error:
             raise EvaluationError(f"no such attribute(s): {error.args[0]}") from None
-        except (AttributeError, TypeError):
+        except AttributeError, TypeError:
             # Report a Python type error as a CEL error. It can occur despite type checking, because the
             # literal `[]` matches any list type.
             raise NoSuchOverloadError from None

@@ -66,7 +66,7 @@ def to_local_datetime(moment: Timestamp, offset: int) -> datetime:
     seconds = moment.nanoseconds // _SECOND
     try:
         return (_EPOCH + timedelta(seconds=seconds)).astimezone(timezone(timedelta(seconds=offset)))
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         raise EvaluationError("timestamp overflow") from None
 
 
@@ -93,7 +93,7 @@ def _zone_offset(moment: Timestamp, zone: str) -> int:
     try:
         there = zoneinfo.ZoneInfo(zone)
         found = (_EPOCH + timedelta(seconds=moment.nanoseconds // _SECOND)).astimezone(there).utcoffset()
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, OverflowError):
+    except zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, OverflowError:
         raise EvaluationError(f"unknown time zone {zone}") from None
     return round(found.total_seconds()) if found else 0
 

@@ -24,7 +24,7 @@ def find_malloc_trim() -> Callable[[int], int] | None:
     """
     try:
         trim: Callable[[int], int] = ctypes.CDLL(None).malloc_trim
-    except (AttributeError, OSError, TypeError):  # TypeError is raised on Windows
+    except AttributeError, OSError, TypeError:  # TypeError is raised on Windows
         return None
     return trim
 

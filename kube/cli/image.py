@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
+from typing import IO, TYPE_CHECKING, Any, Final
 
 import click
 import msgspec
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from kube.cri.images.installation import LayerProgress, Watcher
     from kube.cri.images.store import ImageStore
 
-T = TypeVar("T")
 
 _COLUMNS: Final = ("image", "tag", "image id", "size")
 
@@ -159,7 +158,7 @@ def _open_seekable(file: Path, folder: Path) -> Iterator[Path | IO[bytes]]:
         yield copy
 
 
-def _run_with_image_store(folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
+def _run_with_image_store[T](folder: Path, use: Callable[["ImageStore"], Awaitable[T]], **settings: Any) -> T:
     """Calls ``use`` with the image store and returns the result. Raises CommandError."""
     from kube.cri.images.store import ImageStore  # noqa: PLC0415  # lazy import: needs aiohttp, and fcntl, which Windows lacks
 
@@ -191,7 +190,7 @@ def _load_credentials(authfile: Path | None, name: str) -> tuple[AuthConfig, ...
         return written
 
 
-async def _pull_with_credentials(
+async def _pull_with_credentials[T](
     credentials: tuple[AuthConfig, ...], pull: Callable[[AuthConfig | None], Awaitable[T]]
 ) -> T:
     """Tries each credential in turn until the pull succeeds, as the kubelet does."""

@@ -193,7 +193,7 @@ def main() -> None:
     except click.ClickException as error:
         error.show()
         sys.exit(error.exit_code)
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         sys.exit(130)
     except MemoryError:
         click.echo("Error: out of memory. Use a smaller input, or give this process more memory.", err=True)

@@ -10,14 +10,12 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from kube.actors.runtime.errors import RestartIntensityError, StopTimeoutError, UnrecoverableError
 from kube.base.process import descriptors
 from kube.cli.errors import CommandError
 from kube.cli.heap import trim_heap_periodically
-
-T = TypeVar("T")
 
 
 def exit_on_ctrl_c() -> None:
@@ -63,7 +61,7 @@ def _stop_after_hangup(stop: Callable[[], object], terminals: list[int]) -> None
     stop()
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """Like asyncio.run, but raises the open file limit and uses uvloop (except on Windows). Raises
     CommandError if an actor does not stop in time.
     """

@@ -20,7 +20,7 @@ def is_existing_non_wrapper_file(path: Path) -> bool:
     try:
         with path.open("rb") as file:
             text = file.read(8192)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     except OSError:
         return True

@@ -7,7 +7,7 @@ and the only running cluster.
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -16,8 +16,6 @@ from kube.cli.errors import CommandError, warn
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.cluster.names import DEFAULT, NamedCluster, list_running_clusters
-
-C = TypeVar("C", bound=Callable[..., Any])
 
 DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
 
@@ -28,7 +26,7 @@ name_option: Final = click.option(
 )
 
 
-def add_cluster_selection_options(function: C) -> C:
+def add_cluster_selection_options[C: Callable[..., Any]](function: C) -> C:
     """Adds the ``--name`` and ``--kubeconfig`` options."""
     function = click.option(
         "--kubeconfig",

@@ -72,7 +72,7 @@ def parse_manifest_documents(
                 yield ManifestDocument(jsontext.require_limited_depth(found), text, start)
     except (texts.EncodingError, YamlError) as error:
         raise DocumentError(str(error)) from None
-    except (jsontext.JsonLimitError, RecursionError):
+    except jsontext.JsonLimitError, RecursionError:
         raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 

@@ -6,7 +6,7 @@ A transport works in process (``kube.apiserver.local``), where objects are passe
 """
 
 from collections.abc import Callable, Iterator, Sequence, Sized
-from typing import TYPE_CHECKING, Any, Generic, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from msgspec import Struct
 
@@ -15,8 +15,6 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.hints import reject_use_as_dict
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.watch import AnyWatchEvent
-
-T = TypeVar("T")
 
 Verb = Literal["get", "list", "create", "update", "patch", "delete", "deletecollection"]
 
@@ -118,7 +116,7 @@ class ApiRequest(Struct, frozen=True, kw_only=True, gc=False):
     """The flow control of a watch, if its receiver can pause it."""
 
 
-class ObjectList(Struct, Generic[T], frozen=True, dict=True):
+class ObjectList[T](Struct, frozen=True, dict=True):
     """A list of objects with the resource version from which a watch can continue. A notebook shows the result
     of ``Client.list`` as kubectl's table.
     """

@@ -7,7 +7,7 @@ objects or pass in invalid ones, so its client uses this transport.
 
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from msgspec.json import Encoder
 from msgspec.structs import replace
@@ -25,13 +25,11 @@ from kube.client.http.limiter import IS_IN_WEBHOOK
 from kube.client.interface import ApiRequest, ObjectList, Patch, Transport, WatchHandle, WatchSink
 from kube.client.kinds import is_user_class
 
-T = TypeVar("T")
-
 _COPY_COST_MICROSECONDS: Final = 16
 _encode_unsorted: Final = Encoder(enc_hook=serializer.enc_hook).encode
 
 
-def deep_copy(obj: T) -> T:
+def deep_copy[T](obj: T) -> T:
     """Returns a canonical deep copy, made by encoding and decoding the object. Raises DecodeError."""
     return serializer.decode(type(obj), serializer.encode(obj))
 
@@ -56,7 +54,8 @@ async def wait_for_time_to_convert(source: Any, flow: Hashable) -> Any:
         saved = _encode_unsorted(source)
     except Exception:  # noqa: BLE001  # the conversion explains a value that does not belong in a manifest
         return source
-    flow = flow, IS_IN_WEBHOOK.get(), str(source.get("kind")) if cls is dict else cls
+    kind: Any = str(source.get("kind")) if cls is dict else cls
+    flow = flow, IS_IN_WEBHOOK.get(), kind
     await scheduler.wait_for_time_slice(_COPY_COST_MICROSECONDS, "writes", None, flow)
     with suppress(Exception):  # it has changed if it can't be encoded any more
         if _encode_unsorted(source) == saved:
@@ -71,14 +70,14 @@ async def wait_for_time_to_convert(source: Any, flow: Hashable) -> Any:
         raise bad_request(str(error)) from None
 
 
-async def _copy_items(items: Sequence[T]) -> tuple[T, ...]:
+async def _copy_items[T](items: Sequence[T]) -> tuple[T, ...]:
     copies: list[T] = []
     async for batch in iter_batches_with_checkpoints(items, _COPY_COST_MICROSECONDS):
         copies += map(deep_copy, batch)
     return tuple(copies)
 
 
-def _validate_and_copy(obj: T, field_validation: str) -> T:
+def _validate_and_copy[T](obj: T, field_validation: str) -> T:
     """Copies an object that the application is about to send. An unknown field causes a warning, or a
     DecodeError if ``field_validation`` is Strict.
     """

@@ -1,13 +1,11 @@
 """Lets a stream's connection attempt or read outlast the timeout of its reader."""
 
 from collections.abc import Awaitable, Callable
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
 from kube.client.errors import ClientClosedError
-
-T = TypeVar("T")
 
 PendingCalls = dict[asyncio.Task[Any], None]
 """The running calls of one client's streams, in the order of their start."""
@@ -15,7 +13,7 @@ _CANCEL_SECONDS: Final = 5.0
 """On virtual time, the tasks of a killed container never end."""
 
 
-class ResumableCall(Generic[T]):
+class ResumableCall[T]:
     """Runs one call at a time, in its own task. If the caller is cancelled, the next one gets the outcome."""
 
     def __init__(self, pending: PendingCalls) -> None:
@@ -54,7 +52,7 @@ async def cancel_calls(pending: PendingCalls) -> None:
         await wait_for_task(task, _CANCEL_SECONDS)
 
 
-async def _capture_outcome(function: Callable[[], Awaitable[T]]) -> tuple[T | None, Exception | None]:
+async def _capture_outcome[T](function: Callable[[], Awaitable[T]]) -> tuple[T | None, Exception | None]:
     try:
         return await function(), None
     except Exception as error:  # noqa: BLE001  # it belongs to the next reader, and is not a failure of this task

@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from types import TracebackType
-from typing import Any, Final, Generic, Self, TypeVar
+from typing import Any, Final, Self, TypeVar
 
 from msgspec.structs import replace
 
@@ -21,7 +21,7 @@ T = TypeVar("T", bound=HasMetadata)
 DEFAULT_BUFFER: Final = 1024
 
 
-class ClientWatch(Generic[T]):
+class ClientWatch[T: HasMetadata]:
     """The events of one ``Client.watch`` call, in order. Read them with ``async for``. ``resource_version``
     is the version from which another watch continues after the last event read. A watch that resumes by itself
     keeps it empty until all existing objects have been read.

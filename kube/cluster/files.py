@@ -48,13 +48,15 @@ error messages.
 """
 
 
-def _load_config_from_mapping_or_file(given: Given, name: str, reader: Reader[T]) -> T:
+def _load_config_from_mapping_or_file[T](given: Given, name: str, reader: Reader[T]) -> T:
     if isinstance(given, Mapping):
         return reader(given, name)
     return reader(expand_path(given).read_bytes(), os.fspath(given))
 
 
-def _read_config_and_poll_changes(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
+def _read_config_and_poll_changes[T](
+    given: Given, name: str, reader: Reader[T]
+) -> tuple[T, Changes[T] | None]:
     """Parses a configuration. For a file, also returns a function that polls the file for changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
@@ -100,7 +102,7 @@ def _parse_audit_options(given: Given) -> AuditOptions:
     )
 
 
-def _read_key_from_file_or_pem(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
+def _read_key_from_file_or_pem[T](given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
     """Reads a key from PEM text or a file. PEM text must never be tried as a file name, because the error
     would print the key.
     """

@@ -126,7 +126,7 @@ class NamedCluster:
         """
         try:
             facts: Facts = json.loads((self.directory / INFO_FILE).read_bytes())
-        except (FileNotFoundError, ValueError):  # a power failure can leave the file empty
+        except FileNotFoundError, ValueError:  # a power failure can leave the file empty
             return None
         return facts
 

@@ -511,7 +511,7 @@ class ClusterNodes:
                 await self._programs.runner.aclose()
 
 
-async def list_with_retry(client: TypedClient, kind: type[T]) -> Sequence[T]:
+async def list_with_retry[T: HasMetadata](client: TypedClient, kind: type[T]) -> Sequence[T]:
     """Lists all objects of a kind. Retries on 429, because the watch cache can be slow to initialize on a busy
     machine.
     """

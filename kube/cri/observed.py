@@ -4,9 +4,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import wraps
 from inspect import iscoroutinefunction
-from typing import Any, TypeVar, cast
-
-S = TypeVar("S")
+from typing import Any, cast
 
 Around = Callable[[str], AbstractContextManager[object] | None]
 """Returns the context manager to wrap around calls to the named method, or None if the method is not instrumented."""
@@ -33,6 +31,6 @@ class _InstrumentedService:
         return wrapper
 
 
-def instrument_service(service: S, around: Around) -> S:
+def instrument_service[S](service: S, around: Around) -> S:
     """Returns an instrumented proxy for ``service``. The proxy caches each wrapped method."""
     return cast("S", _InstrumentedService(service, around))

@@ -148,7 +148,7 @@ async def _proxy_connection(client: Streams, dial: Callable[[], Awaitable[Stream
         require_free_descriptor()
         server = await dial()
         await asyncio.gather(_copy_stream(client[0], server[1]), _copy_stream(server[0], client[1]))
-    except (OSError, RuntimeServiceError):
+    except OSError, RuntimeServiceError:
         pass
     finally:
         writers = [client[1]] if server is None else [client[1], server[1]]

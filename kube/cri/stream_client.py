@@ -69,7 +69,7 @@ async def _read_upgrade_response(reader: asyncio.StreamReader) -> None:
     """Reads the response to the upgrade request. Raises RuntimeServiceError unless the status is 101."""
     try:
         head = await reader.readuntil(b"\r\n\r\n")
-    except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+    except asyncio.IncompleteReadError, asyncio.LimitOverrunError:
         raise RuntimeServiceError("the streaming server did not send an HTTP response") from None
     status = head.split(b"\r\n", 1)[0].decode("latin-1").partition(" ")[2]
     if not status.startswith("101"):
@@ -166,7 +166,7 @@ def parse_exit_code(status: bytes) -> int:
             causes = found["details"]["causes"]
             return next(int(cause["message"]) for cause in causes if cause["reason"] == "ExitCode")
         raise RuntimeServiceError(found["message"])
-    except (ValueError, KeyError, TypeError, StopIteration):
+    except ValueError, KeyError, TypeError, StopIteration:
         text = status.decode("utf-8", "replace")
         raise RuntimeServiceError(text or "the connection to the container was lost") from None
 

@@ -63,7 +63,7 @@ class UpstreamDnsForwarder:
                 async with asyncio.timeout(SERVER_SECONDS):
                     response = await _query_udp(server, query)
                     return await _query_tcp(server, query) if response.flags & dns.flags.TC else response
-            except (OSError, EOFError, TimeoutError, dns.exception.DNSException):
+            except OSError, EOFError, TimeoutError, dns.exception.DNSException:
                 continue
         return _error_response(query, dns.rcode.SERVFAIL)
 

@@ -54,7 +54,7 @@ class DnsQueryResponder:
             try:
                 await self._fill_response(query, response, size)
             # These errors mean that a Kubernetes object's name is not a valid DNS name.
-            except (dns.exception.SyntaxError, dns.name.NameTooLong):
+            except dns.exception.SyntaxError, dns.name.NameTooLong:
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import astuple
@@ -54,8 +54,6 @@ from kube.scenarios.result import Availability
 from kube.snapshots.admission_hooks import AdmissionHook
 from kube.snapshots.marks import ABSENT_OWNER, STAND_IN, get_original_controller_kind
 from kube.snapshots.stand_ins import build_pod_dependency_stubs
-
-T = TypeVar("T")
 
 _ADVICE: Final = "kube simulate --save-dump makes a complete dump"
 _PLATFORM_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch")
@@ -363,7 +361,7 @@ class Coverage:
         )
 
 
-def _iter_parts(value: object, kind: type[T]) -> Iterator[T]:
+def _iter_parts[T](value: object, kind: type[T]) -> Iterator[T]:
     """Yields the structs of one type, at any depth."""
     if isinstance(value, kind):
         yield value

@@ -1056,14 +1056,14 @@ class Client(TypedClient):
         container: str = "",
         namespace: str | None = None,
         tail_lines: int | None = None,
-    ) -> AsyncGenerator[str, None]:
+    ) -> AsyncGenerator[str]:
         """Streams the log line by line, without line terminators, until the container exits. The arguments
         are as for ``logs``. For an unfinished Job or its pod, it first waits until the container has started.
         A timeout around a read loses no line.
         """
         options = PodLogOptions(container=container, follow=True, tail_lines=tail_lines)
 
-        async def read_chunks() -> AsyncGenerator[bytes, None]:
+        async def read_chunks() -> AsyncGenerator[bytes]:
             request = await self._build_pod_request(pod, namespace, "log", options)
             async with aclosing(self._get_pod_streams().logs(request)) as chunks:
                 async for chunk in chunks:

@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any, Final, Generic
+from typing import Any, Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
@@ -42,7 +42,7 @@ _CERT_DIR: Final = "k8s-webhook-server/serving-certs"
 
 
 @check_argument_types(client=identity_converter)
-class Controller(Generic[T]):
+class Controller[T: HasMetadata = Any]:
     """Calls ``await reconcile(obj, client)`` for each object of a kind: at startup, whenever the object or an
     object that it owns changes, and with backoff after an exception. The function may return the delay until
     its next call.
@@ -363,7 +363,7 @@ class Operator:
 async def _is_served(client: Client, cls: type[Any]) -> bool:
     try:
         await client.discover(cls)
-    except (ApiError, LookupError):
+    except ApiError, LookupError:
         return False
     return True
 

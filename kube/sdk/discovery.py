@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -13,8 +13,6 @@ from kube.apimachinery.errors import SERVICE_UNAVAILABLE, ApiError
 from kube.apimachinery.meta.v1 import APIGroupList, APIResourceList
 from kube.base.unpatched import asyncio
 from kube.client.http.transport import HTTPTransport
-
-T = TypeVar("T")
 
 _ATTEMPTS: Final = 2
 """How often a group version is requested if it fails, as in client-go."""
@@ -65,7 +63,7 @@ async def discover_resources(
     return failures
 
 
-async def _read_document(transport: HTTPTransport, path: str, form: type[T], attempts: int = 1) -> T:
+async def _read_document[T](transport: HTTPTransport, path: str, form: type[T], attempts: int = 1) -> T:
     for _ in range(attempts - 1):
         with suppress(ApiError):
             return await _read_document(transport, path, form)

@@ -97,7 +97,7 @@ class ManifestItem(NamedTuple):
             try:
                 objects = resource_for_kind(resources, *self.type).objects
                 decoded = objects.decode_strict(serializer.encode(self.tree), serializer.STRICT)
-            except (LookupError, TypeError, serializer.DecodeError):
+            except LookupError, TypeError, serializer.DecodeError:
                 raise error from None
             if not decoded.problems:
                 raise
@@ -196,7 +196,7 @@ def _is_other_data(data: str | bytes) -> bool:
         return "kind" not in text or "kind" not in msgspec.json.decode(text, type=dict[str, msgspec.Raw])
     except msgspec.ValidationError:
         return text.lstrip().startswith("[")
-    except (EncodingError, msgspec.DecodeError, RecursionError):
+    except EncodingError, msgspec.DecodeError, RecursionError:
         return False
 
 

@@ -116,7 +116,7 @@ def _run_worker_and_exit(connection: socket.socket) -> None:
         with connection.makefile("rb") as stream:
             job = pickle.loads(stream.read(int.from_bytes(stream.read(8))))  # noqa: S301  # from the parent
         connection.sendall(encode_message(_Worker(connection).run(job)))
-    except (ConnectionError, EOFError, pickle.UnpicklingError, asyncio.CancelledError):
+    except ConnectionError, EOFError, pickle.UnpicklingError, asyncio.CancelledError:
         pass  # the runner has cancelled the job
     except BaseException:  # noqa: BLE001  # the worker must never return into the server's loop
         traceback.print_exc()
@@ -138,7 +138,6 @@ class _Worker:
             return WorkerReply(NamespaceError(error.strerror))
         imported = set(sys.modules)
         try:
-            # Not asyncio.Runner: when it restores the signal handler, Python 3.11 formats the whole result.
             value: Execution | Exception = uvloop.new_event_loop().run_until_complete(
                 self._run_until_cancelled(job)
             )

@@ -184,6 +184,6 @@ def is_reachable_from_host(destination: Destination) -> bool:
             return _try_bind(destination) in (errno.EADDRINUSE, errno.EACCES)
         with socket.socket(_get_family(destination.host), socket.SOCK_DGRAM) as probe:
             probe.connect(destination)  # looks up the route, and sends nothing
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
     return True

@@ -65,7 +65,7 @@ class OperatorPod:
         """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
         try:
-            async with asyncio.timeout(seconds):  # asyncio.wait_for can swallow Ctrl-C on Python 3.11
+            async with asyncio.timeout(seconds):
                 pod = await self._pod
             stored = await client.wait_for(
                 Pod, pod.name, _is_ready_after_restart, namespace=pod.namespace, timeout=seconds

@@ -488,7 +488,7 @@ class FaultTrialRunner:
             return "the test is a function"
         try:
             _OptionPickler(io.BytesIO()).dump(dict(self._settings.cluster))
-        except (pickle.PicklingError, TypeError):
+        except pickle.PicklingError, TypeError:
             return "the options of the cluster contain your own functions or classes"
         return "" if sys.platform == "linux" else "only Linux has network namespaces"
 

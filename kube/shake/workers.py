@@ -113,7 +113,7 @@ class WorkerPool:
                 if not isinstance(reply.value, RecordedRun):
                     break
                 observe(reply.value)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             raise ShakeSetupError(
                 "a worker process has died: if memory is short, give fewer --jobs"
             ) from None

@@ -340,12 +340,12 @@ for _name in UNSUPPORTED_METHODS:
     setattr(VirtualTimeLoop, _name, _build_unsupported_method(_name))
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run[T](main: Coroutine[Any, Any, T]) -> T:
     """The same as ``kube.simulation.run`` without patches."""
     return run_on_loop(main, VirtualTimeLoop())
 
 
-def run_on_loop(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
+def run_on_loop[T](main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
     """Like ``run``, on the given loop, which is closed afterwards."""
     if asyncio._get_running_loop() is not None:  # noqa: SLF001  # unlike get_running_loop, this returns None outside a loop
         return _run_in_thread(main, loop)
@@ -353,7 +353,7 @@ def run_on_loop(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
         return runner.run(main)
 
 
-def _run_in_thread(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
+def _run_in_thread[T](main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
     """Runs the loop in a new thread, because a thread can run only one. As in ``asyncio.run``, the first Ctrl-C
     cancels ``main``, and the second stops waiting for it.
     """

@@ -4,7 +4,7 @@ import sys
 import warnings
 from collections.abc import Coroutine, Sequence
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from kube.base.on_demand import LazyModule
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
@@ -16,10 +16,8 @@ else:
     install = LazyModule("kube.simulation.patches.install")
     patched = LazyModule("kube.simulation.patches.loop")
 
-T = TypeVar("T")
 
-
-def run(
+def run[T](
     main: Coroutine[Any, Any, T], *, patch: bool = False, seed: int = 0, fresh_modules: Sequence[str] = ()
 ) -> T:
     """Runs a coroutine to completion on a new virtual-time loop and cancels the remaining tasks, like
@@ -37,7 +35,7 @@ def run(
                 "seed has no effect without patch=True. To seed only the cluster, pass it to Cluster"
             )
         loop = create_loop(seed, patch=patch, fresh_modules=fresh_modules)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         main.close()
         raise
     return run_strictly(main, loop) if patch else run_on_loop(main, loop)
@@ -70,7 +68,7 @@ def _check_module_names(argument: str, names: Sequence[str], *, patch: bool) -> 
             )
 
 
-def run_strictly(main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
+def run_strictly[T](main: Coroutine[Any, Any, T], loop: VirtualTimeLoop) -> T:
     """Runs the loop with its patches. A failure among its findings takes the place of the result."""
     __tracebackhide__ = True
     findings = loop.findings

@@ -98,7 +98,7 @@ def add_missing_dependency_stubs(inventory: DumpInventory, listed_kinds: Collect
                 f"Added stand-ins for missing objects of the kind {obj.kind}{_CAVEATS.get(type(obj), '')}",
                 namespaced_name(obj),
             )
-        elif isinstance(found, ConfigMap | Secret):
+        elif isinstance(obj, ConfigMap | Secret):
             _add_missing_keys(inventory, found, obj.data)
 
 

@@ -6,7 +6,7 @@ import math
 from enum import IntEnum
 from functools import cache
 from numbers import Real
-from typing import Any, Final, TypeVar, get_args, get_origin
+from typing import Any, Final, get_args, get_origin
 
 import msgspec
 
@@ -14,8 +14,6 @@ from kube.base.durations import to_seconds
 from kube.store.codec import UNENCODABLE
 from kube.store.kv import Range, Txn
 from kube.store.requests import without_put_notes
-
-S = TypeVar("S", bound=msgspec.Struct)
 
 INT64_LIMIT: Final = 1 << 63
 
@@ -52,7 +50,7 @@ def to_ttl(seconds: object) -> int:
     return to_int64("ttl", seconds)
 
 
-def coerce_request(request: S) -> S:
+def coerce_request[S: msgspec.Struct](request: S) -> S:
     """Returns an equal request whose fields have their declared types. Raises TypeError or ValueError."""
     values = {}
     for field in _get_fields(type(request)):

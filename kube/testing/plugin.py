@@ -289,13 +289,13 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     __tracebackhide__ = True
     yield from _explain_deadlock_on_error(item)
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     __tracebackhide__ = True
     yield from _explain_deadlock_on_error(item)
     if deadlock := _describe_deadlock(item):
@@ -307,7 +307,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         step()
 
 
-def _explain_deadlock_on_error(item: pytest.Item) -> Generator[None, None, None]:
+def _explain_deadlock_on_error(item: pytest.Item) -> Generator[None]:
     """Replaces the test's exception with a deadlock report if the watchdog fired, because the client's
     connection error does not explain the cause.
     """

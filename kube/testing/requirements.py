@@ -104,7 +104,7 @@ class Requirements:
             raise self._failed_check
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_teardown(self) -> Generator[None, None, None]:
+    def pytest_runtest_teardown(self) -> Generator[None]:
         __tracebackhide__ = True
         yield
         self._raise_failed_check()
@@ -125,7 +125,7 @@ class Requirements:
         return result
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
-    def pytest_runtest_call(self) -> Generator[None, None, None]:
+    def pytest_runtest_call(self) -> Generator[None]:
         __tracebackhide__ = True
         faults: list[Rule] = []
         try:
@@ -187,7 +187,7 @@ class Requirements:
         return any(each.startswith(place) for each in self._unread)
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> Generator[None, None, None]:
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> Generator[None]:
         unused: dict[str, int] = getattr(report, "kube_unused", {})
         self._passes_without_use.update(unused.keys())
         if messages := [each for each, count in unused.items() if self._passes_without_use[each] == count]:

@@ -168,7 +168,7 @@ def pytest_runtest_makereport(
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_terminal_summary(terminalreporter: Any) -> Generator[None, None, None]:
+def pytest_terminal_summary(terminalreporter: Any) -> Generator[None]:
     with show_each_failure_once(terminalreporter.stats):
         yield
     show_notes(terminalreporter)

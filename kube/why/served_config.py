@@ -27,7 +27,7 @@ async def fetch_scheduler_config(
                 each for each in profile["pluginConfig"] if each["name"] in IN_TREE_PLUGINS
             ]
         found = load_scheduler_config(tree)
-    except (ApiError, ConfigurationError, ValueError, LookupError, TypeError):
+    except ApiError, ConfigurationError, ValueError, LookupError, TypeError:
         return None  # other API servers lack /configz or serve something else there
     if own:
         warn(

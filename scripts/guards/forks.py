@@ -26,7 +26,7 @@ class Run(NamedTuple):
     """A folder for each test's ``switch.hits_file``, named after the test's ``id``, and for a list of ``modules``."""
 
 
-Job = Generator[Run, list[float], None]
+Job = Generator[Run, list[float]]
 """Yields runs, and receives the seconds of each test before the first that failed."""
 
 

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import sys
 
 import pytest
 
@@ -22,11 +21,9 @@ def eager_loop():
 
 
 def pytest_asyncio_loop_factories(config, item):
-    factories = {"asyncio": asyncio.new_event_loop}
+    factories = {"asyncio": asyncio.new_event_loop, "eager": eager_loop}
     if uvloop is not None:
         factories["uvloop"] = uvloop.new_event_loop
-    if sys.version_info >= (3, 12):
-        factories["eager"] = eager_loop
     return factories
 
 

@@ -2,13 +2,10 @@
 
 import ast
 import re
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator
 from pathlib import Path
-from threading import Event
 
 import kube
-from kube.base.on_demand import cached_property
 
 SOURCE = Path(kube.__file__).parent
 OFFLOADED = ("api", "apimachinery", "apiserver", "cel", "controllers", "dashboard", "scheduler", "why")
@@ -75,33 +72,3 @@ def test_the_control_plane_computes_in_threads_only_through_offload() -> None:
         if ast.unparse(call.func).rpartition(".")[2] in STARTS_THREADS
     }
     assert found == set(OWN_THREADS)
-
-
-def test_a_thread_that_computes_a_property_does_not_block_that_of_another_object() -> None:
-    has_begun, may_end = Event(), Event()
-
-    class Pattern:
-        def __init__(self, work: Callable[[], object]) -> None:
-            self.work = work
-
-        @cached_property
-        def compiled(self) -> object:
-            return self.work()
-
-    slow = Pattern(lambda: has_begun.set() or may_end.wait(30))
-    with ThreadPoolExecutor() as pool:
-        was_released = pool.submit(lambda: slow.compiled)
-        has_begun.wait()
-        quick = Pattern(object)
-        assert quick.compiled is quick.compiled
-        may_end.set()
-        assert was_released.result()
-
-
-def test_offloaded_code_has_no_property_with_a_lock() -> None:
-    assert not [
-        path
-        for package in OFFLOADED
-        for path in (SOURCE / package).rglob("*.py")
-        if re.search(r"functools( import .*|\.)cached_property", path.read_text(encoding="utf-8"))
-    ]

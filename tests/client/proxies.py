@@ -35,7 +35,7 @@ class Proxy:
             async with asyncio.TaskGroup() as both:
                 both.create_task(pump(reader, onward))
                 both.create_task(pump(back, writer))
-        except (OSError, EOFError, ExceptionGroup):
+        except OSError, EOFError, ExceptionGroup:
             pass  # the client has gone
         finally:
             for each in filter(None, (onward, writer)):

@@ -77,7 +77,7 @@ class Stepper:
         try:
             if (seconds := (await self.controller.reconcile(key)).requeue_after) is not None:
                 self._actions.append(f"requeue {seconds:g}")
-        except (ApiError, NotYetError):
+        except ApiError, NotYetError:
             self._actions.append("retry")
         actions, self._actions = self._actions, []
         return ", ".join(each for each in actions if not each.startswith(without))

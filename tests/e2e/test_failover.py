@@ -119,7 +119,7 @@ async def write(kubeconfig: Path, name: str, acknowledged: list[str]) -> None:
                     await client.create(ConfigMap(metadata=ObjectMeta(name=made, namespace="default")))
                     acknowledged.append(made)
                     await asyncio.sleep(0.05)
-            except (ApiError, ConnectionFailedError, OSError):
+            except ApiError, ConnectionFailedError, OSError:
                 await asyncio.sleep(0.1)
 
 

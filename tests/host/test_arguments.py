@@ -154,7 +154,7 @@ async def test_a_fault_rule_is_refused_or_only_fails_requests(seed):
                 rule = cluster.faults.fail(
                     resource="secrets", optional=True, **{rng.choice(fields): rng.choice(ODD)}
                 )
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 continue
             with rule, contextlib.suppress(ApiError):
                 await cluster.client.list("secrets")

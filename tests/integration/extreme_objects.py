@@ -179,7 +179,7 @@ def parse(field: str) -> Path:
 def step(tree, key):
     try:
         return tree[key]
-    except (KeyError, IndexError, TypeError):
+    except KeyError, IndexError, TypeError:
         return None
 
 

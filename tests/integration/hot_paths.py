@@ -24,8 +24,6 @@ WATCHERS = 100
 REPLICAS = 10
 
 SOURCE = str(Path(kube.__file__).parent)
-INLINED = ("<listcomp>", "<dictcomp>", "<setcomp>")
-"""These are no calls since Python 3.12."""
 
 PODS = "/api/v1/namespaces/default/pods"
 MAPS = "/api/v1/namespaces/default/configmaps"
@@ -157,7 +155,7 @@ async def calls_of(operation: Operation) -> int:
         nonlocal calls
         code = frame.f_code
         if code.co_filename.startswith(SOURCE):
-            calls += event == "c_call" or (event == "call" and code.co_name not in INLINED)
+            calls += event in ("call", "c_call")
 
     for number in range(2 * ROUNDS):
         if number == ROUNDS:

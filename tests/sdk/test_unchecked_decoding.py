@@ -1,7 +1,7 @@
 """What functions get in place of the values that are missing or don't fit their class."""
 
 from contextvars import copy_context
-from typing import Annotated, Generic, TypeVar
+from typing import Annotated
 
 import pytest
 from msgspec import UNSET, Meta, inspect
@@ -11,8 +11,6 @@ from kube.client.classes import codec
 from kube.client.classes.incomplete import build_placeholder, intersect
 from kube.client.classes.unchecked import UncheckedDecoder
 
-T = TypeVar("T")
-
 
 class Limit(Model):
     rate: Annotated[int, Meta(le=1)]
@@ -20,7 +18,7 @@ class Limit(Model):
     note: str | None = "none"
 
 
-class Box(Model, Generic[T]):
+class Box[T](Model):
     item: T
 
 

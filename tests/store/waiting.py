@@ -69,6 +69,6 @@ def _scheduled(thread: Path) -> tuple[float, float]:
     """The seconds that a thread has run, and has waited for a core. Both are 0 if it has ended."""
     try:
         ran, ready, _ = (thread / "schedstat").read_text().split()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0.0, 0.0
     return int(ran) / 1e9, int(ready) / 1e9

@@ -1,7 +1,7 @@
 """Tracing for the kubelet. Span names follow pkg/kubelet/kubelet.go and the CRI method names."""
 
 from contextlib import AbstractContextManager
-from typing import Final, TypeVar
+from typing import Final
 
 from kube.api.types.core_v1 import Pod
 from kube.base.cause import Tracer
@@ -20,8 +20,6 @@ _SPAN_NAMES: Final = {
 }
 _UNTRACED_METHODS: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
 """The read-only CRI methods that are not traced. Every pod sync calls them, so their spans would be noise."""
-
-S = TypeVar("S")
 
 
 class TracedPodWorker(PodWorker):
@@ -42,7 +40,7 @@ class TracedPodWorker(PodWorker):
             await super()._advance_lifecycle()
 
 
-def wrap_cri_service_with_tracing(service: S, name: str, tracer: Tracer) -> S:
+def wrap_cri_service_with_tracing[S](service: S, name: str, tracer: Tracer) -> S:
     """Wraps a CRI service so that its calls are traced. ``name`` is the service's gRPC name."""
 
     def start_cri_call_span(method: str) -> AbstractContextManager[object] | None:

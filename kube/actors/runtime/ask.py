@@ -1,14 +1,12 @@
 """The ask pattern, and the tickets by which senders keep track of their messages."""
 
 from collections.abc import Hashable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from kube.base.unpatched import asyncio
 
-R = TypeVar("R")
 
-
-class Request(Generic[R]):
+class Request[R]:
     """The base class for messages whose reply has type R. Type checkers use it to infer the result of
     `ref.ask(Get("a"), timeout=1)`.
     """
@@ -38,7 +36,7 @@ class Ticket:
             self.future = None
 
 
-class Reply(Generic[R]):
+class Reply[R]:
     """The pending reply to one message. A handler gets it from `context.defer()` to answer later. Only the
     first answer takes effect.
 

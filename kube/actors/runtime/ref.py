@@ -1,7 +1,7 @@
 """Actor references, which other code uses to send messages to an actor."""
 
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar, overload
+from typing import Any, Final, TypeVar, overload
 
 from kube.actors.runtime.ask import Reply, Request, Ticket
 from kube.actors.runtime.deadlocks import HANDLING, add_wait, find_blocked_actor, remove_wait, waiting_for
@@ -12,14 +12,13 @@ from kube.base.concurrency.tasks import wait_for_task
 from kube.base.durations import Span
 from kube.base.unpatched import asyncio
 
-M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")
 
 LOOP_STALL_SECONDS: Final = 1.0
 """If a timer fires this many seconds late, the event loop is considered to have been blocked."""
 
 
-class Ref(Generic[M_contra]):
+class Ref[M]:
     """A handle for sending messages to one actor, which stays valid across restarts. It never refers to a
     later actor with the same name. It belongs to one event loop and is not thread-safe.
     """
@@ -31,7 +30,7 @@ class Ref(Generic[M_contra]):
         self._stopped = stopped
         self.path = mailbox.path
         """The actor's path in the actor tree."""
-        self.tell: Callable[[M_contra], bool] = mailbox.put
+        self.tell: Callable[[M], bool] = mailbox.put
         """`tell(message)` queues a message without waiting. It returns False and drops the message if the
         actor is stopped.
 
@@ -39,7 +38,7 @@ class Ref(Generic[M_contra]):
         message and returns False instead.
         """
 
-    async def tell_wait(self, message: M_contra) -> bool:
+    async def tell_wait(self, message: M) -> bool:
         """Like `tell`, but waits if the mailbox is full. Blocked senders are served in order.
 
         Raises ActorStoppedError if the actor stops meanwhile. If the wait would be a deadlock, it raises
@@ -64,7 +63,7 @@ class Ref(Generic[M_contra]):
     async def ask(self, message: Request[R], *, timeout: Span) -> R: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
     @overload
-    async def ask(self, message: M_contra, *, timeout: Span) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
+    async def ask(self, message: M, *, timeout: Span) -> Any: ...  # noqa: ASYNC109  # the timeout is part of the ask pattern
 
     async def ask(self, message: Any, *, timeout: Span) -> Any:  # noqa: ASYNC109  # the timeout is part of the ask pattern
         """Queue a message and wait for the reply for at most `timeout` seconds, including the time spent in

@@ -50,7 +50,6 @@ class BindingCycleRunner:
     ) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        """The running event loop, cached because looking it up takes a system call before Python 3.12."""
         self._client = client
         self._core = core
         self._nominate = nominate

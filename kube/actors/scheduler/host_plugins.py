@@ -98,7 +98,7 @@ class _GuardedPlugin:
         convert, expected = _RESULTS[name]
         try:
             return convert(result)
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise PluginError(
                 f'plugin "{self.name}" returned {result!r:.200}: {name} must return {expected}'
             ) from None

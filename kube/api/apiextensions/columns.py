@@ -70,7 +70,7 @@ def build_crd_table_printer(version: CustomResourceDefinitionVersion) -> TablePr
     for column in columns:
         try:
             readers.append((jsonpath.parse_jsonpath(column.json_path), _CELL_CONVERTERS[column.type]))
-        except (JSONPathError, KeyError):
+        except JSONPathError, KeyError:
             break  # as upstream, keep the columns before the invalid one
         text = f"Custom resource definition column (in JSONPath format): {column.json_path}"
         header = build_column_definition(

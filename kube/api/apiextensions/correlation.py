@@ -3,6 +3,7 @@
 Source of the semantics: k8s.io/apiserver/pkg/cel/common (equality.go, maplist.go).
 """
 
+from functools import cached_property
 from typing import Final
 
 from kube.api.apiextensions.schema import StructuralSchema
@@ -11,7 +12,6 @@ from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode, is_json_equal
 from kube.base.concurrency.cost import charge_loop_work_budget
-from kube.base.on_demand import cached_property
 
 NEVER_RATCHETED: Final = ("kind", "apiVersion")
 """The top-level fields that are never ratcheted: they must be valid even if unchanged."""

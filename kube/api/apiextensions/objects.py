@@ -1,6 +1,7 @@
 """Decodes, prunes, defaults and converts the objects of one version of a custom resource."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -36,7 +37,6 @@ from kube.apimachinery.serializer import (
     is_json_equal,
 )
 from kube.base.concurrency.cost import charge_loop_work_budget
-from kube.base.on_demand import cached_property
 
 _GO_MAP_TYPE_NAME: Final = "map[string]interface {}"
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final, Self
 
 from kube.api.apiextensions.correlation import (
@@ -23,7 +24,6 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import OMITTED
 from kube.apimachinery.json.text import JsonTree
-from kube.base.on_demand import cached_property
 from kube.cel.environment import Program
 from kube.cel.errors import CostExceeded, EvaluationError, NoSuchOverloadError
 from kube.cel.schema.names import escape_property_name

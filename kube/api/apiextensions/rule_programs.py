@@ -6,10 +6,10 @@ Semantics: compilation.go in apiextensions-apiserver's pkg/apiserver/schema/cel.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
-from kube.base.on_demand import cached_property
 from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import CelEnvironment, Program
 from kube.cel.errors import CompileError, ConstantFoldingError

@@ -5,6 +5,7 @@ Upstream: apiextensions-apiserver's pkg/apiserver/schema (Structural).
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import cached_property
 from typing import Any, Final
 
 import msgspec
@@ -16,7 +17,6 @@ from kube.apimachinery.formats import FORMATS
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.struct import NO_RAW
 from kube.apimachinery.regexp import Regexp, RegexpError, compile_regexp
-from kube.base.on_demand import cached_property
 
 _NUMBER_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "double")}
 

@@ -145,7 +145,7 @@ def _decode_annotation(annotations: Mapping[str, str], name: str, cls: Any, abse
         return msgspec.convert(
             _change_first_letter_of_keys(found, str.lower) if name == BEHAVIOR else found, ensure_decoder(cls)
         )
-    except (msgspec.DecodeError, msgspec.ValidationError):
+    except msgspec.DecodeError, msgspec.ValidationError:
         return absent
 
 

@@ -11,9 +11,7 @@ from collections.abc import Callable
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 @cache
@@ -26,7 +24,7 @@ def get_defaulter(cls: type) -> Callable[[Any], Any] | None:
     return function
 
 
-def apply_defaults(obj: T) -> T:
+def apply_defaults[T](obj: T) -> T:
     """Returns ``obj`` with defaults applied, or the same object if nothing was missing. Idempotent."""
     cls: type = type(obj)
     function = get_defaulter(cls)

@@ -6,7 +6,7 @@ Source of the semantics: apiextensions-apiserver's pkg/apis/apiextensions/v1/def
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, cast
 
 from msgspec.structs import replace
 
@@ -17,7 +17,7 @@ from kube.api.types import apiextensions_v1
 def default_custom_resource_definition(
     crd: apiextensions_v1.CustomResourceDefinition,
 ) -> apiextensions_v1.CustomResourceDefinition:
-    crd = _DEFINITION(crd)
+    crd = cast("apiextensions_v1.CustomResourceDefinition", _DEFINITION(crd))
     spec, status = crd.spec, crd.status
     if spec.conversion is None:
         conversion = apiextensions_v1.CustomResourceConversion(strategy="None")

@@ -5,7 +5,7 @@ Source of the semantics: pkg/apis/core/v1/defaults.go and the ``+default`` marke
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -14,8 +14,6 @@ from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.volumes import default_field_ref
 from kube.api.helpers.images import default_pull_policy
 from kube.api.types import core_v1 as v1
-
-AnyContainer = TypeVar("AnyContainer", v1.Container, v1.EphemeralContainer)
 
 TERMINATION_MESSAGE_PATH: Final = "/dev/termination-log"
 TERMINATION_MESSAGE_POLICY: Final = "File"
@@ -38,7 +36,9 @@ _PROBES_AND_HOOKS: Final = make_field_defaulter(
 )
 
 
-def default_container(container: AnyContainer) -> AnyContainer:
+def default_container[AnyContainer: (v1.Container, v1.EphemeralContainer)](
+    container: AnyContainer,
+) -> AnyContainer:
     """Applies a container's defaults. This function runs on every pod write, so it avoids
     ``make_field_defaulter``, which would take twice as long.
     """

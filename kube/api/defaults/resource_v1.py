@@ -6,7 +6,7 @@ Source of the semantics: pkg/apis/resource/v1/defaults.go.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, cast
 
 from msgspec.structs import replace
 
@@ -26,7 +26,7 @@ _ALLOCATION_MODE_DEFAULTER: Final = make_field_defaulter(allocation_mode=EXACT_C
 def _apply_device_request_defaults(
     request: ExactDeviceRequest | DeviceSubRequest,
 ) -> ExactDeviceRequest | DeviceSubRequest:
-    request = _ALLOCATION_MODE_DEFAULTER(_TOLERATIONS(request))
+    request = cast("ExactDeviceRequest | DeviceSubRequest", _ALLOCATION_MODE_DEFAULTER(_TOLERATIONS(request)))
     return request if request.count or request.allocation_mode != EXACT_COUNT else replace(request, count=1)
 
 

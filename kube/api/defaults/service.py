@@ -6,7 +6,7 @@ pkg/apis/core/v1/defaults.go.
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -21,7 +21,7 @@ _AFFINITY: Final = v1.SessionAffinityConfig(
 
 
 def default_service(service: v1.Service) -> v1.Service:
-    service = _SERVICE(service)
+    service = cast("v1.Service", _SERVICE(service))
     spec = service.spec
     changes: dict[str, Any] = {}
     if spec.session_affinity == "None" and spec.session_affinity_config is not None:
@@ -35,7 +35,7 @@ def default_service(service: v1.Service) -> v1.Service:
     if is_externally_accessible(service) and not spec.external_traffic_policy:
         changes["external_traffic_policy"] = "Cluster"
     if spec.type == LOAD_BALANCER:
-        service = _LOAD_BALANCER(service)
+        service = cast("v1.Service", _LOAD_BALANCER(service))
     return replace(service, spec=replace(service.spec, **changes)) if changes else service
 
 

@@ -5,7 +5,7 @@ Source of the semantics: pkg/quota/v1/evaluator/core, k8s.io/apiserver/pkg/quota
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.helpers.resource_names import (
@@ -28,8 +28,6 @@ from kube.api.resources import Resource
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, quantity_format
 from kube.apimachinery.time import to_seconds
-
-V = TypeVar("V")
 
 ONE_IN_NANO_UNITS: Final = 10**9
 _REQUESTS: Final = "requests."
@@ -127,7 +125,7 @@ def spec_quantities_by_quota_name(obj: Any) -> Mapping[str, Quantity]:
     return {}
 
 
-def _to_quota_resource_names(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
+def _to_quota_resource_names[V](requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
     used: dict[str, V] = {}
     for name in _COMPUTE_RESOURCES:
         if name in requests:

@@ -133,7 +133,7 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
             shown = _format_go_value(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
-        except (ValueError, RecursionError):  # a struct or a truncated value can't be reformatted
+        except ValueError, RecursionError:  # a struct or a truncated value can't be reformatted
             return cause
         return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
     return cause

@@ -1,7 +1,7 @@
 """Decodes, defaults, converts and compares the objects of a resource."""
 
 from collections.abc import Iterable
-from functools import cache
+from functools import cache, cached_property
 from importlib import import_module
 from typing import Any, Final
 
@@ -21,7 +21,6 @@ from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
 from kube.apimachinery.serializer import IGNORE, DecodeError, DecodeResult, decode, decode_strict, encode
 from kube.base.concurrency.cost import sort_in_chunks
-from kube.base.on_demand import cached_property
 
 StructType = type[Struct]
 

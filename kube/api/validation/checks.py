@@ -109,7 +109,7 @@ def normalize_ips(texts: Iterable[str]) -> tuple[str, ...]:
 
 def is_ipv6(text: str) -> bool:
     address = parse_ip(text)
-    return address is not None and address.version == 6 and address.ipv4_mapped is None
+    return isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is None
 
 
 def ip_validation_errors(text: str) -> tuple[str, ...]:
@@ -118,7 +118,7 @@ def ip_validation_errors(text: str) -> tuple[str, ...]:
     address = parse_ip(text)
     if address is None:
         return (_NOT_AN_IP,)
-    if address.version == 6 and address.ipv4_mapped is not None:
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         return ("must not be an IPv4-mapped IPv6 address",)
     if "." in text and _LEADING_ZEROS.search(text):
         return ("must not have leading 0s",)
@@ -135,7 +135,7 @@ def cidr_errors(text: str) -> tuple[str, ...]:
         return (_NOT_A_CIDR,)
     if (len(length) > 1 and length[0] == "0") or ("." in prefix and _LEADING_ZEROS.search(prefix)):
         return ("must not have leading 0s in IP or prefix length",)
-    if address.version == 6 and address.ipv4_mapped is not None:
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         return ("must not have an IPv4-mapped IPv6 address",)
     if int(address) & ((1 << (address.max_prefixlen - int(length))) - 1):
         return ("must not have bits set beyond the prefix length",)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Hashable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -16,8 +16,6 @@ from kube.api.validation.volume_sources import validate_csi_driver_name
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 from kube.apimachinery.meta.struct import NO_RAW
-
-T = TypeVar("T")
 
 EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
 MAX_CONFIGURATIONS: Final = 32
@@ -38,7 +36,7 @@ _IDENTIFIER_ERROR: Final = names.regex_error(
 validate_driver = validate_csi_driver_name
 
 
-def validate_list(
+def validate_list[T](
     values: Collection[T],
     field: Field,
     validate: Callable[[T, Field], None],

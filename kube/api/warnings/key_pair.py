@@ -47,7 +47,7 @@ def _key_mismatch_error(certificate: bytes, key: bytes) -> str:
         return "x509: malformed certificate"
     try:
         private = serialization.load_pem_private_key(key, None)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return "tls: failed to parse private key"
     form = (serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
     own = private.public_key()

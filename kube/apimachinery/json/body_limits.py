@@ -115,7 +115,7 @@ def _extract_raw_metadata(data: bytes) -> tuple[bytes, bytes]:
     try:
         metadata = _METADATA_DECODER.decode(data).metadata
         return bytes(metadata), bytes(_MANAGED_FIELDS_DECODER.decode(metadata).managed_fields)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return b"", b""
 
 

@@ -1,7 +1,7 @@
 """Measures the nesting depth of JSON without parsing it.
 
-A parser's RecursionError is no limit: it comes after about 1,000 levels on Python 3.11, and after more than
-100,000 on 3.14. So input is measured where it enters. Stored objects are not, because they must always open.
+A parser's RecursionError is no limit: it comes after more than 100,000 levels. So input is measured where it
+enters. Stored objects are not, because they must always open.
 """
 
 from itertools import accumulate

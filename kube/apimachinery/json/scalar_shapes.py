@@ -111,7 +111,7 @@ class GoBytesDecoder(GoTypeDecoder):
         text = value.replace("\r", "").replace("\n", "")
         try:
             base64.b64decode(text, validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             raise BadValueError(f"illegal base64 data at input byte {_base64_error_offset(text)}") from None
         return text
 

@@ -91,7 +91,7 @@ def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -
         return (_VERBATIM_NUMBER_DECODER if verbatim else _TREE_DECODER).decode(data)
     except RecursionError:
         raise JsonLimitError(MAX_DEPTH_EXCEEDED) from None
-    except (msgspec.DecodeError, ValueError):
+    except msgspec.DecodeError, ValueError:
         exact = parse_json_losslessly(data)
     if in_range:
         reject_overflowing_numbers(exact)
@@ -173,7 +173,7 @@ def is_well_formed(data: bytes) -> bool:
     """Returns whether the data is valid JSON with valid Unicode and no float that overflows float64."""
     try:
         _UNTYPED_DECODER.decode(data)
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         return False
     return True
 
@@ -188,7 +188,7 @@ def may_have_duplicate_keys(data: bytes) -> bool:
     try:
         # Decoding drops duplicate keys, so the re-encoded JSON would have fewer colons.
         return colons != _ENCODE(_UNTYPED_DECODER.decode(data)).count(b":")
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         return True
 
 

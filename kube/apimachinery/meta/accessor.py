@@ -15,8 +15,6 @@ from msgspec.structs import force_setattr, replace
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.time import Time
 
-S = TypeVar("S", bound=Struct)
-
 
 class StoredObject(Protocol):
     """Any API object that is stored."""
@@ -46,7 +44,7 @@ replace_object: Final = cast("_ReplaceMetadata", replace)
 """``msgspec.structs.replace`` for an object of any kind. A protocol can't say that its instances are Structs."""
 
 
-def with_field(struct: S, field: str, value: Any) -> S:
+def with_field[S: Struct](struct: S, field: str, value: Any) -> S:
     """Returns a copy of a struct with one field changed, twice as fast as ``replace``.
 
     To clear a map, pass ``EMPTY_MAP`` rather than ``{}``, because ``__post_init__`` does not run.
@@ -56,7 +54,7 @@ def with_field(struct: S, field: str, value: Any) -> S:
     return copy
 
 
-def with_metadata(obj: ObjectT, field: str, value: Any) -> ObjectT:
+def with_metadata[ObjectT: StoredObject](obj: ObjectT, field: str, value: Any) -> ObjectT:
     """Returns a copy of an object with one metadata field changed. To clear a map, pass ``EMPTY_MAP`` rather
     than ``{}``.
     """
@@ -76,9 +74,6 @@ class ConditionLike(Protocol):
 
     @property
     def last_transition_time(self) -> Time | None: ...
-
-
-C = TypeVar("C", bound=ConditionLike)
 
 
 def controller_of(meta: ObjectMeta) -> OwnerReference | None:
@@ -109,7 +104,7 @@ def owner_reference(
     )
 
 
-def find_condition(conditions: Iterable[C], type_: str) -> C | None:
+def find_condition[C: ConditionLike](conditions: Iterable[C], type_: str) -> C | None:
     for condition in conditions:
         if condition.type == type_:
             return condition
@@ -121,7 +116,7 @@ def has_condition(conditions: Iterable[ConditionLike], type_: str) -> bool:
     return condition is not None and condition.status == "True"
 
 
-def set_condition(conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C, ...]:
+def set_condition[C: ConditionLike](conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C, ...]:
     """Adds the condition or replaces the one of the same type. Returns the same tuple if nothing changes.
 
     The old lastTransitionTime is kept if the status is unchanged. Otherwise the new condition's time is used,
@@ -141,7 +136,7 @@ def set_condition(conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C
     return tuple(new if each is old else each for each in conditions)
 
 
-def remove_condition(conditions: tuple[C, ...], type_: str) -> tuple[C, ...]:
+def remove_condition[C: ConditionLike](conditions: tuple[C, ...], type_: str) -> tuple[C, ...]:
     return tuple(condition for condition in conditions if condition.type != type_)
 
 

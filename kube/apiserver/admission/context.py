@@ -38,5 +38,5 @@ class AdmissionContext(RequestContext, frozen=True):
 def new_admission_context(
     ctx: RequestContext, operation: Operation, new: Any, old: Any, undo: Undo
 ) -> AdmissionContext:
-    fields = (*astuple(ctx), operation, new, old, undo)
+    fields: tuple[Any, ...] = (*astuple(ctx), operation, new, old, undo)
     return AdmissionContext(*fields)

@@ -4,6 +4,7 @@ Their code is imported only when the first webhook configuration or policy exist
 """
 
 from collections.abc import Callable
+from functools import cached_property
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,7 +17,6 @@ from kube.apiserver.registry.rest import Registry
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-from kube.base.on_demand import cached_property
 
 if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient

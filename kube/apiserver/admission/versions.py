@@ -5,7 +5,7 @@ converted back.
 """
 
 from collections.abc import Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 from msgspec import Raw, json
@@ -25,7 +25,6 @@ from kube.apiserver.registry.rest import Registry
 from kube.apiserver.registry.store import find_store
 from kube.base.concurrency.cost import charge_loop_work_budget
 from kube.base.concurrency.offload import offload
-from kube.base.on_demand import cached_property
 
 
 class EquivalentConverter:

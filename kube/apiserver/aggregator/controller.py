@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -24,7 +24,7 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.base.on_demand import LazyModule, cached_property
+from kube.base.on_demand import LazyModule
 from kube.base.unpatched import asyncio
 from kube.client.typed import TypedClient
 

@@ -58,7 +58,7 @@ class _ExtensionOpenAPIDocuments:
                 )
                 self.url = "" if entry is None else entry.url
                 return
-        except (OutgoingRequestError, msgspec.DecodeError):
+        except OutgoingRequestError, msgspec.DecodeError:
             return
         document = await self.fetch_v2()
         self.url = "" if document is None else f"/openapi/v3/{self.path}?hash={document.etag_sha512}"

@@ -5,6 +5,7 @@ Source of the semantics: apiextensions-apiserver's pkg/registry/customresource (
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
@@ -33,7 +34,6 @@ from kube.apimachinery.names import check_label_key, name_is_dns_subdomain
 from kube.apimachinery.serializer import is_json_equal
 from kube.apiserver.registry.context import RequestContext, Undo
 from kube.apiserver.registry.strategy import RegistryStrategy, StatusStrategy, with_generation
-from kube.base.on_demand import cached_property
 
 if TYPE_CHECKING:
     from kube.api.apiextensions.rule_evaluation import RuleValidator

@@ -62,7 +62,7 @@ def parse_jwt(text: str) -> ParsedJwt | None:
     try:
         header, payload, signature = map(_base64url_decode, text.split(".", 3))
         return ParsedJwt(_header.decode(header), payload, text.rpartition(".")[0].encode(), signature)
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         return None
 
 

@@ -4,7 +4,7 @@ Source of the semantics: pkg/serviceaccount (claims.go, jwt.go).
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -50,10 +50,7 @@ class _HasIssuer(Protocol):
     def issuer(self) -> str: ...
 
 
-C = TypeVar("C", bound=_HasIssuer)
-
-
-class ClaimsVerifier(Generic[C]):
+class ClaimsVerifier[C: _HasIssuer]:
     """Verifies the tokens of one issuer, and decodes and caches their claims."""
 
     def __init__(self, issuer: str, keys: Sequence[jwt.VerifyingKey], claims: type[C]) -> None:

@@ -32,6 +32,6 @@ def pop_subprotocol_token(headers: CIMultiDict[str]) -> str:
     headers[_HEADER] = ", ".join(others)
     try:
         token = b64decode(tokens[0] + "=" * (-len(tokens[0]) % 4), altchars=b"-_", validate=True).decode()
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise unauthorized_error() from None
     return f"Bearer {token}"

@@ -6,7 +6,7 @@ Source of the semantics: k8s.io/apiserver/pkg/authorization/authorizer, and the 
 from collections.abc import Awaitable, Callable
 from enum import Enum
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from msgspec import Struct
 
@@ -15,8 +15,6 @@ from kube.apimachinery.errors import INTERNAL_ERROR, ApiError, ForbiddenError, f
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.version import GroupResource
-
-T = TypeVar("T")
 
 
 class Attributes(Struct, frozen=True, kw_only=True):
@@ -56,8 +54,6 @@ class AuthorizationVerdict(Struct, frozen=True):
     error: str = ""
 
 
-_ALLOW: Final = Decision.ALLOW
-"""An alias for speed: every request needs this value, and looking up an enum member is slow in Python 3.11."""
 NO_OPINION: Final = AuthorizationVerdict(Decision.NO_OPINION)
 ALLOWED: Final = AuthorizationVerdict(Decision.ALLOW)
 
@@ -78,7 +74,7 @@ class Authorizer(Protocol):
         ...
 
 
-async def retry_while_authorization_pending(decide: Callable[[], T]) -> T:
+async def retry_while_authorization_pending[T](decide: Callable[[], T]) -> T:
     """Returns the result of ``decide``. If ``decide`` raises AuthorizationPendingError, waits for the
     webhook's response and calls ``decide`` again.
     """
@@ -131,7 +127,7 @@ class UnionAuthorizer:
             verdict = authorizer.authorize(attributes)
             if verdict is NO_OPINION:
                 continue
-            if verdict.decision is _ALLOW or verdict.decision is Decision.DENY:
+            if verdict.decision is Decision.ALLOW or verdict.decision is Decision.DENY:
                 return verdict
             undecided += (verdict,)
         return _merge_verdicts(undecided)
@@ -159,7 +155,7 @@ async def authorize_or_raise(
     finally:
         if timer is not None:
             timer.stop_and_record_verdict(verdict)
-    if verdict.decision is not _ALLOW:
+    if verdict.decision is not Decision.ALLOW:
         raise _verdict_to_error(verdict, attributes)
 
 
@@ -202,7 +198,7 @@ class AuthorizationTimer:
         self.seconds += self._stopwatch() - self._began
         if verdict is None:
             self.result = "error"
-        elif verdict.decision is _ALLOW:
+        elif verdict.decision is Decision.ALLOW:
             self.result = "allowed"
         elif verdict.error:
             self.result = "error"

@@ -1,6 +1,7 @@
 """Maintains metadata.managedFields for the writes to one resource or subresource."""
 
 from collections.abc import Sequence
+from functools import cached_property
 from operator import attrgetter
 from typing import Any, Final
 
@@ -48,7 +49,6 @@ from kube.apiserver.registry.given_lists import (
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.reset_fields import keep_all_fields, list_reset_fields, reset_fields_filter
 from kube.base.cache import memoize, memoize_recent_calls
-from kube.base.on_demand import cached_property
 
 _get_entry_identity: Final = attrgetter("manager", "operation", "subresource")
 
@@ -186,7 +186,7 @@ class ManagedFieldsTracker:
                     return None
             changed, removed = self._objects.diff(old, new, self._ignored)
             return self._manager.record_changes(held, changed, removed, manager, time)
-        except (ValueError, msgspec.DecodeError, RecursionError):
+        except ValueError, msgspec.DecodeError, RecursionError:
             return None
 
     def _check_against_schema(self, fields_v1: bytes) -> bool:
@@ -219,7 +219,7 @@ class ManagedFieldsTracker:
             return self._manager.update(state, trees_in_version, manager, time).to_entries()
         except RemovedVersionError:
             return ()
-        except (InvalidListItemError, RecursionError):  # leave the malformed object for validation to reject
+        except InvalidListItemError, RecursionError:  # leave the malformed object for validation to reject
             return ()
 
     def _initial_managed_fields_state(self, held: Entries, given: Entries) -> ManagedFieldsState:

@@ -60,7 +60,7 @@ class TypedPatcher:
         """
         try:
             new: ApiObject = self._patch_struct(old, patch, schema, is_root=True)
-        except (_NeedsWholeObjectError, PatchError, DecodeError, RecursionError):
+        except _NeedsWholeObjectError, PatchError, DecodeError, RecursionError:
             return None
         return new
 

@@ -41,7 +41,7 @@ class MasterLeases:
         found = await self._store.range(PREFIX, prefix_end(PREFIX))
         return tuple(address for kv in found.kvs for address in _decode_addresses(kv.value))
 
-    async def watch_changes(self) -> AsyncGenerator[None, None]:
+    async def watch_changes(self) -> AsyncGenerator[None]:
         """Yields immediately, and again whenever a lease key is added or removed."""
         stream = await self._store.watch(PREFIX, prefix_end(PREFIX))
         try:

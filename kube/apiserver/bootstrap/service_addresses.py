@@ -112,7 +112,7 @@ class IPAddressRepairController:
             return
         try:
             await self.start()
-        except (ApiError, StorageError):
+        except ApiError, StorageError:
             self._ensure_repair_worker()
 
     async def start(self) -> None:

@@ -6,7 +6,7 @@ its first value counts.
 """
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
 from msgspec.structs import fields, replace
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 else:  # lazy, so that the kubelet server can use this module without importing the registry
     deletion = LazyModule("kube.apiserver.registry.deletion")
 
-T = TypeVar("T", bound=Struct)
 
 MAX_FIELD_MANAGER: Final = 128
 FIELD_VALIDATION: Final = ("", "Ignore", "Strict", "Warn")
@@ -78,7 +77,7 @@ def _with_watch_defaults(options: RequestOptions) -> RequestOptions:
     return options
 
 
-def parse_parameters(kind: type[T], query: Query) -> T:
+def parse_parameters[T: Struct](kind: type[T], query: Query) -> T:
     """Parses the query into the options object of a log, exec or similar request. Raises ApiError 400."""
     found = {
         field.name: _PARAMETERS[field.encode_name](query, field.encode_name)

@@ -206,7 +206,7 @@ class Responder(ABC):
         self._send_last_chunk()
 
     async def _send_async_body(
-        self, request: HttpRequest, response: HttpResponse, pieces: AsyncGenerator[bytes, None]
+        self, request: HttpRequest, response: HttpResponse, pieces: AsyncGenerator[bytes]
     ) -> None:
         """Streams chunks as they are produced. Aborts the response if ``pieces`` raises ConnectionError.
         Closes ``pieces`` if the client disconnects.
@@ -219,7 +219,7 @@ class Responder(ABC):
                 with self.cancel_on_disconnect():
                     await self._send_chunks(request, pieces)
 
-    async def _send_chunks(self, request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> None:
+    async def _send_chunks(self, request: HttpRequest, pieces: AsyncGenerator[bytes]) -> None:
         try:
             async for piece in pieces:
                 self.write(piece if request.is_http_1_0 else self._frame_chunk(piece))

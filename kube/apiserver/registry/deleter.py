@@ -74,7 +74,7 @@ class ObjectDeleter:
             ttl = self._strategy.resource.ttl
             update = self._storage.begin_update(self._key, preconditions=seen, ttl=ttl, dry_run=dry_run)
             marked = await update_with_retry(update, lambda _: step.object)
-        except (StorageKeyNotFoundError, PreconditionError):
+        except StorageKeyNotFoundError, PreconditionError:
             return
         self._marked = marked.object
         if step.keeps or dry_run:

@@ -1,6 +1,8 @@
 # ruff: noqa: ARG002  # hooks share signatures, whether or not they read every argument
 """The Node strategy. Kubelets may set a Node's status when they create it (pkg/registry/core/node/strategy.go)."""
 
+from typing import cast
+
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Node
@@ -23,7 +25,7 @@ class NodeStrategy(RegistryStrategy):
 
 class NodeStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: RequestContext, new: Node, old: Node) -> Node:
-        new = super().prepare_for_update(ctx, new, old)
+        new = cast("Node", super().prepare_for_update(ctx, new, old))
         if old.status.config is not None or new.status.config is None:
             return new
         return replace(new, status=replace(new.status, config=None))

@@ -55,7 +55,7 @@ class _JsonFieldValueReplacer:
     def __call__(self, data: bytes) -> bytes:
         try:
             return bytes(self._replace_at_path(Raw(data), self._path))
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             return data  # the data is malformed, and the decoder will report why
 
     def _replace_at_path(self, value: Raw, path: Sequence[str]) -> Raw:

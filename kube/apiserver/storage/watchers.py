@@ -54,11 +54,6 @@ class WatcherState(Enum):
     CLOSED = auto()
 
 
-# These are checked for each event and watcher, and reading an enum's attribute is slow in Python 3.11.
-_LIVE: Final = WatcherState.LIVE
-_CLOSED: Final = WatcherState.CLOSED
-
-
 class StorageWatcher:
     """A single watch, which is also the handle to cancel it."""
 
@@ -100,7 +95,7 @@ class StorageWatcher:
 
     @property
     def revisions_behind(self) -> int:
-        return 0 if self.state is _LIVE else self._watchers.revision - self.position
+        return 0 if self.state is WatcherState.LIVE else self._watchers.revision - self.position
 
     def start_after(self, revision: int) -> None:
         """Moves a new watcher back to the revision that its client has seen."""
@@ -114,10 +109,10 @@ class StorageWatcher:
 
     def try_stop_catching_up(self) -> bool:
         """Makes the watcher live, paused or closed. Returns False if it needs another page of history first."""
-        if self.state is _CLOSED:
+        if self.state is WatcherState.CLOSED:
             return True
         if self.position >= self._watchers.revision:
-            self.state = _LIVE
+            self.state = WatcherState.LIVE
             if self._last_revision is not None:
                 self.finish()
         elif self._last_revision is not None and self.position >= self._last_revision:
@@ -130,15 +125,15 @@ class StorageWatcher:
 
     def cancel(self) -> None:
         """Stops the watch without notifying its sink. It is safe to call this more than once."""
-        if self.state is not _CLOSED:
-            self.state = _CLOSED
+        if self.state is not WatcherState.CLOSED:
+            self.state = WatcherState.CLOSED
             if self.flow is not None:
                 self.flow.on_resume = None
             self._watchers.remove(self)
 
     def close(self, error: ApiError | None = None) -> None:
         """Stops the watch and notifies its sink."""
-        if self.state is not _CLOSED:
+        if self.state is not WatcherState.CLOSED:
             self.cancel()
             self._closed(error)
 
@@ -146,7 +141,7 @@ class StorageWatcher:
         """Ends the watch when it times out: sends a final bookmark if bookmarks were requested, then calls
         ``closed(None)``. A watcher that is behind catches up first.
         """
-        if self.state is not _LIVE:
+        if self.state is not WatcherState.LIVE:
             self._last_revision = self._watchers.revision
             return
         if self.bookmarks:
@@ -158,7 +153,7 @@ class StorageWatcher:
 
     def deliver(self, events: Sequence[StoredEvent]) -> None:
         """Delivers a batch. If the sink rejects it or raises, only this watch is closed."""
-        if self.state is _CLOSED:
+        if self.state is WatcherState.CLOSED:
             return
         self.delivered += len(events)
         try:
@@ -168,7 +163,7 @@ class StorageWatcher:
             taken = False
         if not taken:
             self.close()
-        elif self.flow is not None and self.flow.is_paused and self.state is _LIVE:
+        elif self.flow is not None and self.flow.is_paused and self.state is WatcherState.LIVE:
             self.position = self._watchers.revision
             self._pause(self.flow)
 
@@ -239,7 +234,7 @@ class CacheWatcherRegistry:
                 if (seen := views.event_for_selector_transition(was, now)) is not None
             ]
             for watcher in tuple(self._places.get(place, ())):
-                if watcher.state is not _LIVE:
+                if watcher.state is not WatcherState.LIVE:
                     continue
                 batch, filter_ = plain, watcher.filter
                 if filter_ is not None:
@@ -284,7 +279,7 @@ class CacheWatcherRegistry:
     def send_bookmarks(self) -> None:
         event = (self.make_bookmark(),)
         for watcher in tuple(self._all):
-            if watcher.bookmarks and watcher.state is _LIVE:
+            if watcher.bookmarks and watcher.state is WatcherState.LIVE:
                 watcher.deliver(event)
 
     def close(self, error: ApiError | None = None) -> None:

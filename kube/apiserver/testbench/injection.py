@@ -5,7 +5,7 @@ in a simulation.
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from math import inf
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -13,8 +13,6 @@ from kube.apimachinery.errors import ApiError
 from kube.base.clock import Cancellable, TimerSource
 from kube.base.unpatched import asyncio
 from kube.client.interface import WatchHandle, WatchSink
-
-T = TypeVar("T")
 
 MAX_DELAYED_BATCHES: Final = 10_000
 """The maximum number of event batches that an injected fault may hold back for a watch. If there are more,
@@ -32,7 +30,7 @@ class InjectedRequestFault(Struct, frozen=True, kw_only=True):
     is_carried_out: bool = True
 
 
-async def send_with_injected_fault(
+async def send_with_injected_fault[T](
     fault: InjectedRequestFault,
     send: Callable[[], Awaitable[T]],
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,

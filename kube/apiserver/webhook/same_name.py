@@ -8,15 +8,13 @@ and OpenSSL then checks the rest, such as the host name and the dates.
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 
 from kube.base.clock import SystemClock
 from kube.base.wire import pem
-
-T = TypeVar("T")
 
 _SELF_SIGNED: Final = 18
 """OpenSSL's X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT."""
@@ -37,7 +35,7 @@ def accept_same_names(context: ssl.SSLContext, bundle: bytes) -> None:
     context.sslobject_class = Handshake
 
 
-async def connect_with_retry(connect: Callable[[], Awaitable[T]]) -> T:
+async def connect_with_retry[T](connect: Callable[[], Awaitable[T]]) -> T:
     """Nothing has been sent when a handshake fails, so the second attempt is safe for any request."""
     try:
         return await connect()

@@ -13,15 +13,13 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextvars import Context, ContextVar
 from itertools import chain, islice, zip_longest
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 from weakref import WeakValueDictionary
 
 from msgspec import Struct
 
 from kube.base.concurrency.cost import SLICE, items_per_time_slice
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 Queue = Literal[
     "heartbeats",
@@ -86,7 +84,7 @@ async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None 
         await scheduler.wait_for_time_slice(cost, queue)
 
 
-async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
+async def iter_batches_with_checkpoints[T](items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
     """Yields ``items`` in batches, and lets other tasks run between batches. Use it when calling
     ``checkpoint`` for each item would be too slow.
 

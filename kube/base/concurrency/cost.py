@@ -7,9 +7,7 @@ the computation is aborted and rerun in a thread (see `kube.base.concurrency.off
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from heapq import merge
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 SLICE: Final = 4_000
 """The microseconds that each kind of work may use in one event loop iteration."""
@@ -72,7 +70,7 @@ def charge_loop_work_budget(units: int) -> None:
 _SORT_CHUNK_SIZE: Final = items_per_time_slice(0.4)
 
 
-def sort_in_chunks(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
+def sort_in_chunks[T](items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:
     """Sorts in chunks, because `sorted` holds the GIL and would block the event loop even from a thread."""
     if len(items) <= _SORT_CHUNK_SIZE:
         return sorted(items, key=key)  # type: ignore[type-var,arg-type]  # the caller guarantees comparable items

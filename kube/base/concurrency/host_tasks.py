@@ -19,7 +19,7 @@ STOP_SECONDS: Final = 2.0
 _ABORT_SECONDS: Final = 0.1
 
 
-async def call_async_host_function(function: Callable[..., Awaitable[T]], *arguments: Any) -> T:
+async def call_async_host_function[T](function: Callable[..., Awaitable[T]], *arguments: Any) -> T:
     """Calls and awaits a user's function. Raises only an ``Exception``, unless the calling task is cancelled."""
     task = asyncio.current_task()
     assert task is not None
@@ -99,7 +99,7 @@ class HostTaskOwner(TaskOwner):
         await stop_host_tasks(reversed(self.running()))
 
 
-async def call_in_host_task(function: Callable[..., Awaitable[T]], *arguments: Any) -> T:
+async def call_in_host_task[T](function: Callable[..., Awaitable[T]], *arguments: Any) -> T:
     """Like ``call_async_host_function``, but the caller can be cancelled even if the function ignores that."""
     owner = TaskOwner("host", on_error=lambda *_: None)
     task = owner.start(

@@ -7,7 +7,7 @@ a thread. It must therefore have no side effects, and the objects that it reads 
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from kube.base.concurrency.checkpoints import DEFAULT_COST_MICROSECONDS, checkpoint
@@ -22,9 +22,6 @@ from kube.base.concurrency.cost import (
 )
 from kube.base.on_demand import import_packages
 from kube.base.unpatched import asyncio, time
-
-T = TypeVar("T")
-Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
 """The cost up to which a computation counts as part of its caller's unit of work, and does not yield."""
@@ -48,7 +45,7 @@ _PENDING_THREAD_CALLS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] 
 """The number of pending `run_in_thread` calls per loop."""
 
 
-async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
+async def offload[*Values, T](check: Callable[[*Values], T], *values: *Values) -> T:
     """Returns ``check(*values)``. It is first tried on the event loop, and rerun in a thread if it is too
     slow. Even a fast call may yield to other tasks.
     """
@@ -88,7 +85,7 @@ class _GilHandoff:
 _GIL_HANDOFFS: Final[WeakValueDictionary[asyncio.AbstractEventLoop, _GilHandoff]] = WeakValueDictionary()
 
 
-async def wait_for_thread(result: asyncio.Future[T]) -> T:
+async def wait_for_thread[T](result: asyncio.Future[T]) -> T:
     """Awaits a thread's result, and regularly releases the GIL for long enough that the thread can take it.
 
     A busy loop releases the GIL in each iteration, and takes it back before a waiting thread has woken up. That
@@ -110,7 +107,7 @@ async def wait_for_thread(result: asyncio.Future[T]) -> T:
             handoff.timer.cancel()
 
 
-async def run_in_thread(work: Callable[[], T]) -> T:
+async def run_in_thread[T](work: Callable[[], T]) -> T:
     """Runs blocking work in a thread and returns its result.
 
     The work must import nothing: `import_packages` says why. An event loop with simulated time has no
@@ -131,7 +128,7 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         _PENDING_THREAD_CALLS[loop] -= 1
 
 
-async def compute_in_thread(work: Callable[[], T]) -> T:
+async def compute_in_thread[T](work: Callable[[], T]) -> T:
     """Like `run_in_thread`, for work on API objects. What that imports on demand is first imported here."""
     import_packages(_COMPUTING_PACKAGES)
     return await run_in_thread(work)

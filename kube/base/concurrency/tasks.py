@@ -101,7 +101,7 @@ class TaskOwner:
             self.failure = exception
 
 
-async def finish_despite_cancellation(cleanup: Coroutine[Any, Any, T], *, name: str) -> T:
+async def finish_despite_cancellation[T](cleanup: Coroutine[Any, Any, T], *, name: str) -> T:
     """Runs ``cleanup`` to its end in a task of its own. If the caller was cancelled meanwhile, that error is
     raised afterwards. A ``finally`` block is not enough, because anyio cancels every await in a cancelled scope.
     """
@@ -109,7 +109,9 @@ async def finish_despite_cancellation(cleanup: Coroutine[Any, Any, T], *, name: 
     return await wait_despite_cancellation(owner.start(cleanup, name="stop"))
 
 
-async def wait_despite_cancellation(task: asyncio.Task[T], on_cancel: Callable[[], None] | None = None) -> T:
+async def wait_despite_cancellation[T](
+    task: asyncio.Task[T], on_cancel: Callable[[], None] | None = None
+) -> T:
     """Like ``finish_despite_cancellation``, for a task that is already running."""
     cancellation = None
     while not task.done():

@@ -7,17 +7,15 @@ the rest of the cluster must therefore run outside of it, or it could stop while
 from collections.abc import Awaitable
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.base.unpatched import asyncio
-
-T = TypeVar("T")
 
 CURRENT_PROCESS: Final[ContextVar[Any]] = ContextVar("kube_process", default=None)
 """The current ``kube.simulation.network.hosts.SimulatedProcess``, or None outside of a container."""
 
 
-async def run_outside_process(work: Awaitable[T]) -> T:
+async def run_outside_process[T](work: Awaitable[T]) -> T:
     """Completes ``work`` even if the current container is killed meanwhile. In that case it does not return."""
     process = CURRENT_PROCESS.get()
     token = CURRENT_PROCESS.set(None)

@@ -45,7 +45,7 @@ else:
             try:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
                 return
-            except (ValueError, OSError):
+            except ValueError, OSError:
                 wanted //= 2
 
     def get_open_file_limit() -> int:

@@ -10,18 +10,17 @@ import sys
 import traceback
 import weakref
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 if TYPE_CHECKING:
     import asyncio
 
-T = TypeVar("T")
 
 _DESCRIPTORS: Final[dict[int, tuple[int, int, weakref.ref[Any] | None]]] = {}
 """The device and inode of each descriptor, which show whether its number has been reused since."""
 
 
-def close_in_forks(owner: T) -> T:
+def close_in_forks[T](owner: T) -> T:
     """Takes a file, a socket or a socket's transport, and returns it. Closing it needs no other call.
 
     It also takes a bare descriptor, which must then be closed with `close_descriptor`.

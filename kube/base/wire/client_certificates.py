@@ -29,8 +29,7 @@ class ClientCAs:
         leaf = tls.getpeercert(binary_form=True)
         if leaf is None or self._accepted.get(leaf):
             return True
-        chain = tls._sslobj.get_verified_chain() or ()  # noqa: SLF001  # public since Python 3.13
-        if self._certificates.isdisjoint(ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in chain):
+        if self._certificates.isdisjoint(tls.get_verified_chain()):
             return False
         self._accepted[leaf] = True
         return True

@@ -84,7 +84,7 @@ def _format_block(label: str, body: str) -> str:
 
 def allow_go_compatible_cert_chains(context: ssl.SSLContext) -> ssl.SSLContext:
     """Makes a context accept the same certificate chains as Go: it allows an intermediate CA as the root, and
-    turns off Python 3.13's strict RFC 5280 checks.
+    turns off Python's strict RFC 5280 checks.
     """
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT

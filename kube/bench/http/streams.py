@@ -6,7 +6,7 @@ from bisect import insort
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from msgspec import DecodeError, Struct
 from msgspec.json import Decoder
@@ -15,7 +15,6 @@ from kube.bench.errors import BenchmarkError
 from kube.bench.http.connection import ApiEndpoint, LoadConnection
 from kube.bench.http.load import Caller, Generator
 
-T = TypeVar("T")
 WATCH_SECONDS = 30 * 86_400
 RETRY_SECONDS = 1.0
 FAILOVER_RETRY_SECONDS = 0.01
@@ -33,7 +32,7 @@ class Object(Struct, gc=False):
     metadata: Metadata
 
 
-class StreamEvent(Struct, Generic[T], gc=False):
+class StreamEvent[T](Struct, gc=False):
     type: str
     object: T
 

@@ -47,7 +47,7 @@ class RunCleanup:
     def __exit__(self, *_: object) -> None:
         try:
             self._remove_all()
-        except (BenchmarkError, KeyboardInterrupt):
+        except BenchmarkError, KeyboardInterrupt:
             sys.stderr.write(f"Warning: objects may be left; remove them with: {self._build_commands()}\n")
             raise
 

@@ -239,7 +239,8 @@ def read_options(options: Namespace) -> tuple[Plan, RunOptions]:
     check_cluster_flags(options, ("up", "nodes", "profile", "members"))
     plan = read_plan(options)
     given = {each.name: getattr(options, each.name) for each in fields(RunOptions)}
-    chosen = RunOptions(**given | {"runs": options.runs or RUNS})
+    given["runs"] = options.runs or RUNS
+    chosen = RunOptions(**given)
     try:
         check_options(plan, chosen)
     except ConfigFileError as error:

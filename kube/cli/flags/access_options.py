@@ -2,14 +2,12 @@
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
 
 from kube.cli.flags.leader_election import DURATION
-
-C = TypeVar("C", bound=Callable[..., Any])
 
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, exists=True)
 
@@ -53,7 +51,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
 }  # fmt: skip
 
 
-def add_access_options(function: C) -> C:
+def add_access_options[C: Callable[..., Any]](function: C) -> C:
     """Adds the flags to a command. Pass their values to ``access_settings_from_flags`` as one mapping."""
     for name, settings in reversed(tuple(_FLAGS.items())):
         function = click.option(f"--{name}", **settings)(function)

@@ -34,7 +34,7 @@ _DURATIONS: Final = {
 }
 
 
-def add_leader_election_options(function: C) -> C:
+def add_leader_election_options[C: Callable[..., Any]](function: C) -> C:
     """Adds the options ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, to be
     passed to ``build_election_config``.
     """

@@ -81,7 +81,7 @@ def image_directory() -> Path:
     return Path(os.environ.get(IMAGE_DIR_ENV_VAR) or IMAGE_DIRECTORY).expanduser()
 
 
-def add_image_registry_options(function: F) -> F:
+def add_image_registry_options[F: Callable[..., Any]](function: F) -> F:
     """Adds the ``plain_http`` and ``registry_mirrors`` options, whose values match the ``Cluster`` arguments
     of the same names.
     """

@@ -2,13 +2,11 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
 from kube.cli.errors import CommandError
-
-C = TypeVar("C", bound=Callable[..., Any])
 
 host_image_option: Final = click.option(
     "--host-image",
@@ -30,7 +28,7 @@ require_programs_option: Final = click.option(
 )
 
 
-def add_image_rule_options(function: C) -> C:
+def add_image_rule_options[C: Callable[..., Any]](function: C) -> C:
     """Adds the ``programs`` and ``programs_file`` options, to be passed to ``load_image_rules``."""
     function = click.option(
         "--programs",

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -11,10 +11,8 @@ from kube.cli.errors import CommandError
 if TYPE_CHECKING:
     from kube.tracing.options import TracingOptions
 
-C = TypeVar("C", bound=Callable[..., Any])
 
-
-def add_tracing_cli_options(function: C) -> C:
+def add_tracing_cli_options[C: Callable[..., Any]](function: C) -> C:
     endpoint = click.option(
         "--tracing-endpoint",
         metavar="URL",

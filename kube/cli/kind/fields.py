@@ -60,7 +60,7 @@ def format_value(value: object) -> str:
     return value if isinstance(value, str) else json.dumps(value, default=str)
 
 
-def decode_value(form: type[T], value: object) -> T:
+def decode_value[T](form: type[T], value: object) -> T:
     """Checks a value against a type. Raises ConfigFileError, whose message is in the file's terms."""
     return ConfigFile({}).decode_subtree(value, (), form)
 

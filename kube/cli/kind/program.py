@@ -366,7 +366,7 @@ def main() -> None:
         _exit_with_error(error.format_message())
     except (ConfigFileError, KubeconfigError, OSError) as error:
         _exit_with_error(str(error))
-    except (click.Abort, KeyboardInterrupt):
+    except click.Abort, KeyboardInterrupt:
         sys.exit(130)
 
 

@@ -150,8 +150,9 @@ def _build_node_settings(
             fields["extra_mounts"] = tuple(nodes.build_extra_mounts(node, index))
             publish += nodes.build_published_ports(node, index, name)
         default = default_node_config(index, settings.get("node_monitor_grace_period", 50.0))
+        fields["node_name"] = name
         try:
-            configs.append(type(default)(**msgspec.structs.asdict(default) | fields | {"node_name": name}))
+            configs.append(type(default)(**msgspec.structs.asdict(default) | fields))
         except ValueError as error:
             raise ConfigFieldError("nodes", str(error), index) from None
     return {"nodes": configs, "publish": publish}

@@ -126,16 +126,14 @@ def _save_directory(file: Path, data_dir: Path, member: str | None, *, salvage: 
         click.echo("If the member is damaged, the writes after the damage are missing too.", err=True)
 
 
-async def _backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
+async def _backup_from_directory(path: Path) -> AsyncGenerator[bytes]:
     """The store runs briefly, so that it recovers every acknowledged write."""
     async with open_store(path) as store:
         for piece in encode_backup(await store.state()):
             yield piece
 
 
-async def _backup_from_endpoint(
-    endpoint: str, cacert: str, cert: str, key: str
-) -> AsyncGenerator[bytes, None]:
+async def _backup_from_endpoint(endpoint: str, cacert: str, cert: str, key: str) -> AsyncGenerator[bytes]:
     """Yields the chunks of a running store's backup. Raises StoreError or CommandError."""
     scheme, _, address = endpoint.rpartition("://")
     if "," in endpoint:

@@ -3,7 +3,6 @@
 import json
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 import click
 
@@ -21,8 +20,6 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
-
-T = TypeVar("T")
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -84,7 +81,7 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
         click.echo(f"Deleted the token {each}.")
 
 
-def _run_with_client(
+def _run_with_client[T](
     name: str | None, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]
 ) -> T:
     """Calls ``work`` with a client, its connection and the current time. Raises CommandError."""

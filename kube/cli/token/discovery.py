@@ -108,5 +108,5 @@ def _extract_ca(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
             b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"])
         )
         return ca, ca_cert_hashes(ca)
-    except (ValueError, LookupError, TypeError, StopIteration):
+    except ValueError, LookupError, TypeError, StopIteration:
         raise CommandError(f"{server} describes its cluster in a form that can't be read") from None

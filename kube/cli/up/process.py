@@ -109,8 +109,8 @@ async def _start_cluster(
     """
     host, port = settings["listen"]
     try:
-        listen = host, DEFAULT_PORT if port is None else port
-        running = Cluster(**settings | {"listen": listen} | build_foreground_settings(kubectl))
+        address: dict[str, Any] = {"listen": (host, DEFAULT_PORT if port is None else port)}
+        running = Cluster(**settings | address | build_foreground_settings(kubectl))
     except ValueError as error:
         raise CommandError(str(error)) from None
     try:
@@ -242,7 +242,7 @@ def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
         own = HOME_KUBECONFIG.expanduser()
         if name.encode() not in own.read_bytes():
             return True
-    except (OSError, RuntimeError):  # RuntimeError: there is no home directory
+    except OSError, RuntimeError:  # RuntimeError: there is no home directory
         return True
     entry = kubeconfig.load(own).clusters.get(name)
     if entry is not None:

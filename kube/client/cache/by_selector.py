@@ -5,13 +5,11 @@ chart into one bucket.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from kube.apimachinery.labels import matches_without_validation
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata
-
-T = TypeVar("T", bound=HasMetadata)
 
 _INDEX: Final = "selector"
 _END: Final = "$"
@@ -36,7 +34,7 @@ def _index_by_selector(obj: Any) -> list[str]:
 SELECTOR_INDEX: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_INDEX: _index_by_selector}
 
 
-def find_objects_that_select(lister: Lister[T], obj: HasMetadata) -> list[T]:
+def find_objects_that_select[T: HasMetadata](lister: Lister[T], obj: HasMetadata) -> list[T]:
     """Returns the objects in the namespace of ``obj`` that select it. ``lister`` needs the ``SELECTOR_INDEX``.
 
     Selectors are not validated. An empty map selects nothing, and an empty LabelSelector everything.

@@ -4,7 +4,7 @@ The results go as messages to an informer or actor, which handles them in its ow
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -20,8 +20,6 @@ from kube.client.cache.reflector import Instruction, ListObjectsInstruction, Ref
 from kube.client.cache.store import Change
 from kube.client.interface import ApiRequest, ObjectList, RequestOptions, Transport, WatchHandle
 from kube.client.keys import HasMetadata
-
-T = TypeVar("T", bound=HasMetadata)
 
 _LOG: Final = get_logger(__name__)
 
@@ -63,7 +61,7 @@ class _ListOrWatchAttempt:
         self._stream.tell(ListWatchResultMessage(self, self._stream.handle_watch_closed, error))
 
 
-class ListWatch(Generic[T]):
+class ListWatch[T: HasMetadata]:
     """Keeps a cache (``reflector.indexer``) in sync with the server by listing and watching.
 
     The caller queues the results from ``tell``, and applies each by iterating over ``receive(result)``.

@@ -8,11 +8,9 @@ import heapq
 from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 from types import MappingProxyType
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from kube.client.keys import HasMetadata, Key
-
-T = TypeVar("T", bound=HasMetadata)
 
 NO_ENTRIES: Final[Mapping[str, Any]] = MappingProxyType({})
 """A shared empty mapping, so that thousands of caches without an index don't each need their own."""
@@ -25,7 +23,7 @@ class LabelMatcher(Protocol):
         """Returns whether an object with these labels is selected."""
 
 
-class Lister(Generic[T]):
+class Lister[T: HasMetadata]:
     """A read-only view of an informer's cache.
 
     Cluster-scoped objects have the namespace ``""``. Objects are never copied. Lists are in insertion order.

@@ -12,7 +12,7 @@ Each method returns the next request. The caller sends it and reports the result
 
 import random
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -22,8 +22,6 @@ from kube.base.backoff import Backoff
 from kube.client.cache.store import Change, Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.keys import HasMetadata
-
-T = TypeVar("T", bound=HasMetadata)
 
 MIN_WATCH_SECONDS: Final = 300
 BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
@@ -52,7 +50,7 @@ class StartWatchInstruction(Struct, frozen=True):
 Instruction = ListObjectsInstruction | StartWatchInstruction
 
 
-class Reflector(Generic[T]):
+class Reflector[T: HasMetadata]:
     """Decides when to list and when to watch in order to keep one cache up to date.
 
     The ``now`` arguments are monotonic time in seconds. The ``synced`` attribute is True after the first

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
 from functools import cache
-from typing import Any, Final, TypeVar, get_args
+from typing import Any, Final, get_args
 
 import msgspec
 from msgspec import NODEFAULT, UNSET, Struct, inspect
@@ -16,8 +16,6 @@ from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import get_api_version_and_kind
 
-T = TypeVar("T")
-
 RECORD_TYPES: Final = (inspect.StructType, inspect.DataclassType, inspect.TypedDictType)
 """The types that are JSON objects with named fields."""
 _ERROR_WITH_PATH: Final = re.compile(r"(.*) - at `\$\.?(.*)`", re.DOTALL)
@@ -28,7 +26,7 @@ FALLBACK_DECODERS: Final[ContextVar[Mapping[str, Callable[[type, Any], Any]]]] =
 """How the current task decodes certain objects, by their uid, if they don't fit their class."""
 
 
-def cache_by_class(function: Callable[[Any], T]) -> Callable[[Any], T]:
+def cache_by_class[T](function: Callable[[Any], T]) -> Callable[[Any], T]:
     """``functools.cache``, whose own annotations don't accept a generic class as the key."""
     return cache(function)
 
@@ -62,7 +60,7 @@ def _find_unsupported_field(form: Any, path: str, visited: set[type]) -> str:
     for part, inner in parts:
         try:
             serializer.ensure_decoder(part)
-        except (TypeError, NameError):
+        except TypeError, NameError:
             return _find_unsupported_field(part, inner, visited)
     return path
 
@@ -88,7 +86,7 @@ def _get_decoder(cls: type) -> msgspec.json.Decoder[Any]:
     return msgspec.json.Decoder(cls, dec_hook=_decode_scalar)
 
 
-def decode(cls: type[T], obj: Any) -> T:
+def decode[T](cls: type[T], obj: Any) -> T:
     """Converts an object from the server. Raises ClassMismatchError."""
     decoder = _get_decoder(cls)
     try:
@@ -101,7 +99,7 @@ def decode(cls: type[T], obj: Any) -> T:
     return found
 
 
-def decode_tree(cls: type[T], tree: Mapping[str, Any]) -> T:
+def decode_tree[T](cls: type[T], tree: Mapping[str, Any]) -> T:
     """Converts an object that the user has given. Raises InvalidError, as the server would."""
     try:
         found: T = _decode_leniently(_get_decoder(cls), serializer.encode(tree))

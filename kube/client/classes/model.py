@@ -152,7 +152,7 @@ class _ModelMeta(StructMeta):
 
     @classmethod
     def _build_base_with_type_meta(cls, bases: tuple[type, ...], kind: str, options: dict[str, Any]) -> type:
-        # From Python 3.14 on, a class body's annotations are lazy and can't be extended. A base class can.
+        # A class body's annotations are lazy and can't be extended. A base class can.
         namespace = {
             "__module__": __name__,
             "__annotations__": {"api_version": str, "kind": str},

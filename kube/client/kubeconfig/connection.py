@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import urlsplit, urlunsplit
 
 import msgspec
@@ -11,8 +11,6 @@ from msgspec import Struct, field
 
 from kube.base.outgoing import proxy
 from kube.client.errors import InvalidKubeconfigEntryError, KubeconfigError
-
-S = TypeVar("S", bound=Struct)
 
 EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
 """The name of the cluster extension that is passed to exec plugins."""
@@ -133,7 +131,7 @@ class Connection(Struct, frozen=True):
         return f"Connection(server={self.server!r}, namespace={self.namespace!r})"
 
 
-def decode_kubeconfig_entry(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
+def decode_kubeconfig_entry[S: Struct](kind: type[S], entry: Mapping[str, Any], what: str) -> S:
     """Converts a kubeconfig entry to the given type. Raises KubeconfigError."""
     present = {
         name: "".join(value.split()) if name.endswith("-data") and isinstance(value, str) else value

@@ -50,16 +50,16 @@ class ObjectIndex:
         meta, top = obj.metadata, self.find_top_owner(obj)
         if obj.kind == "Pod":
             self._get_workload(top).pods.append(obj)
-            for label in meta.labels.items():
-                self._by_label["pod", meta.namespace, *label].append(obj)
+            for key, value in meta.labels.items():
+                self._by_label["pod", meta.namespace, key, value].append(obj)
             if rules.will_free_room(obj, self.now):
                 self.namespaces_freeing_room.add(meta.namespace)
             if meta.deletion_timestamp:
                 self.namespaces_with_ending_pods.add(meta.namespace)
         elif top is obj:
             self._get_workload(top)
-            for label in get_template_labels(obj).items():
-                self._by_label["template", meta.namespace, *label].append(obj)
+            for key, value in get_template_labels(obj).items():
+                self._by_label["template", meta.namespace, key, value].append(obj)
         if obj.kind == "Job":
             self._get_workload(top).jobs.append(obj)
 

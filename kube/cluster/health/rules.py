@@ -217,7 +217,7 @@ def iter_bad_conditions(obj: Any, now: float, *, is_starting: bool = False) -> I
             detail = f"its condition {kind} is {status}: {reason}"
             try:
                 seconds = measure_age(each.get("lastTransitionTime") or obj.metadata.creation_timestamp, now)
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 seconds = measure_age(obj.metadata.creation_timestamp, now)
             limit = START_SECONDS
             if kind in ("Failed", "Progressing"):

@@ -4,7 +4,7 @@ Each function returns an equal object if nothing is stale. The kubelets and cont
 """
 
 from collections.abc import Collection
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,8 +24,6 @@ from kube.cri.interface import NO_STATUS
 from kube.kubelet.node.eviction import add_disruption_condition
 from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.status import generate_pod_status
-
-R = TypeVar("R", ReplicaSet, StatefulSet, ReplicationController, Deployment)
 
 _SHUTDOWN_MESSAGE: Final = "Pod was terminated in response to imminent node shutdown."
 
@@ -51,7 +49,9 @@ def mark_kubelet_gone(node: Node, now: float) -> Node:
     return replace(node, status=replace(node.status, conditions=conditions))
 
 
-def limit_ready_replicas(owner: R, ready: int) -> R:
+def limit_ready_replicas[R: (ReplicaSet, StatefulSet, ReplicationController, Deployment)](
+    owner: R, ready: int
+) -> R:
     old = owner.status
     status = replace(
         old,

@@ -3,6 +3,7 @@ podsShouldBeOnNode and rollingUpdate in pkg/controller/daemon, and on KEP-1591 (
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec import Struct, field
@@ -10,7 +11,6 @@ from msgspec import Struct, field
 from kube.api.helpers.pods import is_pod_available, is_pod_ready
 from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import Node, Pod
-from kube.base.on_demand import cached_property
 from kube.controllers.daemonset.placement import node_should_run_daemon_pod
 from kube.controllers.framework.history import HASH_LABEL
 from kube.controllers.framework.ownership import age_sort_key

@@ -1,7 +1,6 @@
 """Finds the owner to reconcile when a dependent changes."""
 
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
 
 from kube.apimachinery.labels import Selector, SelectorError
 from kube.apimachinery.meta.accessor import controller_of
@@ -10,10 +9,8 @@ from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.ownership import resolve_controller_ref
 
-T = TypeVar("T", bound=HasMetadata)
 
-
-class OwnerKeyMapper(Generic[T]):
+class OwnerKeyMapper[T: HasMetadata]:
     """Maps a change of a dependent, such as a pod, to the work queue key of its owner. An orphan maps to the
     keys of all owners that could adopt it. Use an instance as ``Watch.keys``.
 

@@ -39,7 +39,7 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
     """
     try:
         return _decode_template_from_patch(bytes(revision.data))
-    except (LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError):
+    except LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError:
         raise InvalidObjectError(f"ControllerRevision {revision.metadata.name} has no pod template") from None
 
 

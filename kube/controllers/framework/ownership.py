@@ -5,7 +5,7 @@ pkg/controller/controller_ref_manager.go.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, TypeVar
 
 from msgspec import Struct, to_builtins
 
@@ -51,7 +51,7 @@ ownerless objects by namespace.
 """
 
 
-class OwnershipPlan(Struct, Generic[T], frozen=True):
+class OwnershipPlan[T: HasMetadata](Struct, frozen=True):
     """The objects that are already owned, and the objects to adopt and to release."""
 
     owned: tuple[T, ...]
@@ -59,7 +59,7 @@ class OwnershipPlan(Struct, Generic[T], frozen=True):
     release: tuple[T, ...]
 
 
-def plan_ownership(
+def plan_ownership[T: HasMetadata](
     owner: HasMetadata,
     selector: Selector,
     controlled: Sequence[T],
@@ -223,7 +223,9 @@ def validate_owner_selector(owner: Any, selector: Selector, *, may_be_empty: boo
         raise InvalidObjectError(f"empty selector is invalid for {owner.kind}")
 
 
-def resolve_controller_ref(obj: HasMetadata, kind: str, group: str, lister: Lister[T]) -> T | None:
+def resolve_controller_ref[T: HasMetadata](
+    obj: HasMetadata, kind: str, group: str, lister: Lister[T]
+) -> T | None:
     """Returns the controller of ``obj`` from the lister, or None if it is missing or has a different kind or UID."""
     reference = controller_of(obj.metadata)
     if reference is None or reference.kind != kind:

@@ -4,12 +4,13 @@ All jq expressions for one kind are combined into a single program, so that each
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
 from kube.base.extras import build_pip_install_command
-from kube.base.on_demand import LazyModule, cached_property
+from kube.base.on_demand import LazyModule
 from kube.cel.environment import CelEnvironment
 from kube.cel.errors import CompileError
 from kube.cel.types import DYN

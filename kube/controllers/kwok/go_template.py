@@ -54,7 +54,7 @@ def render(template: str, data: Any, functions: Functions) -> str:
     state = TemplateRenderState(data, functions)
     try:
         _compile_template(template)(state)
-    except (_Break, _Continue):
+    except _Break, _Continue:
         raise TemplateError("break and continue are only allowed inside a range") from None
     except RecursionError:
         raise TemplateError("the template builds a value that is nested too deeply") from None

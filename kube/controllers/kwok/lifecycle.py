@@ -175,7 +175,7 @@ def _compute_stage_weight(stage: Stage, subject: ObjectWithExpressionResults) ->
         return spec.weight
     try:
         return int(found)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return _UNSET
 
 

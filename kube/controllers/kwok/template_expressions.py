@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, cast
 
 from kube.controllers.kwok.template_functions import FUNCTIONS, TemplateError, format_like_go
 
@@ -73,10 +73,9 @@ class TemplateRenderState:
                 raise TemplateError(f"the template takes more than {_MAX_HANDLED_SIZE} bytes for its values")
 
     def find_variable_scope(self, name: str) -> dict[str, Any]:
-        scope: dict[str, Any]
         for scope in reversed(self.scopes):
             if name in scope:
-                return scope
+                return cast("dict[str, Any]", scope)
         raise TemplateError(f"undefined variable {name}")
 
 

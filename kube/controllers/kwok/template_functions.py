@@ -84,7 +84,7 @@ def _to_float(value: Any) -> float:
     """As in sprig, whatever is not a number counts as 0."""
     try:
         return float(value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return 0.0
 
 

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Container, Iterator, Sequence
 from itertools import compress
 from operator import attrgetter, is_not
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from msgspec import Struct
 
@@ -21,8 +21,6 @@ from kube.controllers.nodelifecycle.health import NodeHealth, update_health
 
 EXCLUDE_DISRUPTION_LABEL: Final = "node.kubernetes.io/exclude-disruption"
 _get_heartbeat_time: Final = attrgetter("health.probe")
-
-T = TypeVar("T")
 
 
 class ObservedNode(Struct):
@@ -115,7 +113,7 @@ class NodeTracker:
         return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
-def _iter_changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
+def _iter_changed_elements[T](now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
     """Yields the elements of ``now`` that differ (by identity) from those at the same index in ``before``.
     Yields all elements if the lengths differ.
     """

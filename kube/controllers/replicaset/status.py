@@ -25,7 +25,7 @@ def calculate_status(
 ) -> tuple[Any, float | None]:
     """Returns the status, and the seconds until the next ready pod becomes available, if any."""
     template = owner.spec.template
-    wanted = template.metadata.labels.items() if template is not None else {}.items()
+    wanted = (template.metadata.labels if template is not None else {}).items()
     min_ready = owner.spec.min_ready_seconds
     labelled = ready = available = 0
     checked, fits = None, False

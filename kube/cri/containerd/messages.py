@@ -10,7 +10,7 @@ A field's number comes from the ``fields`` module, and its Python type determine
 from collections.abc import Iterator, Mapping
 from enum import Enum
 from functools import cache
-from typing import Any, Final, NamedTuple, TypeVar, get_args, get_origin
+from typing import Any, Final, NamedTuple, get_args, get_origin
 
 import msgspec
 
@@ -25,8 +25,6 @@ from kube.base.wire.protowire import (
     to_signed,
 )
 from kube.cri.containerd.fields import FIELDS, NAMES
-
-M = TypeVar("M", bound=msgspec.Struct)
 
 Path = tuple[int, ...]
 _NANOSECONDS: Final = 10**9
@@ -112,7 +110,7 @@ def decode_first_protobuf_field(kind: Any, data: bytes) -> Any:
     return _decode_field(kind, [value for number, value in iter_fields(data) if number == 1])
 
 
-def decode(kind: type[M], data: bytes) -> M:
+def decode[M: msgspec.Struct](kind: type[M], data: bytes) -> M:
     """Decodes a message into a Struct. Raises ValueError."""
     found: dict[str, list[Value]] = {}
     for name, value in _iter_named_fields(data, _field_names_by_path(kind), ()):

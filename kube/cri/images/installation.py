@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 from weakref import WeakValueDictionary
 
 import msgspec
@@ -15,8 +15,6 @@ from kube.cri.images.documents import ImageConfigDocument, ImageError
 from kube.cri.images.download import Received
 from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name_from_diff_id
 from kube.cri.images.layers import build_directory_attribute_layer, delete_directories, unpack_layer
-
-T = TypeVar("T")
 
 MAX_CONCURRENT_LAYERS: Final = 3
 """The maximum number of an image's layers that are fetched and unpacked concurrently, as in containerd."""
@@ -158,7 +156,7 @@ def _delete_on_error(errors: type[Exception] | tuple[type[Exception], ...], path
 
 
 @asynccontextmanager
-async def enter_context_in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
+async def enter_context_in_thread[T](manager: AbstractContextManager[T]) -> AsyncIterator[T]:
     """Enters and exits a blocking context manager in a worker thread."""
     value = await asyncio.to_thread(manager.__enter__)
     try:

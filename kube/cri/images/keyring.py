@@ -78,7 +78,7 @@ def _parse_docker_config(content: bytes, source: str) -> tuple[ConfigFile, _Dock
 def _decode_json(content: bytes) -> dict[str, Any]:
     try:
         return msgspec.json.decode(content, type=dict[str, Any])
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise KeyringError("error occurred while trying to unmarshal json") from None
 
 

@@ -23,7 +23,7 @@ import stat
 import sys
 import tarfile
 import zlib
-from importlib import import_module
+from compression import zstd
 from typing import IO, Any, Final, TypedDict, cast
 
 WHITEOUT: Final = ".wh."
@@ -84,7 +84,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
             state["fileobj"] = _SizeLimitedTarHeaderStream(source)
         try:
             return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
-        except (IndexError, ValueError):  # a sparse file's list of data blocks is truncated
+        except IndexError, ValueError:  # a sparse file's list of data blocks is truncated
             raise tarfile.TarError("archive/tar: invalid tar header") from None
         finally:
             state["fileobj"] = source
@@ -158,16 +158,7 @@ def open_decompressed(source: IO[bytes]) -> IO[bytes]:
     if start.startswith(b"\x1f\x8b"):
         return cast("IO[bytes]", gzip.GzipFile(fileobj=source))
     if start in _ZSTD_MAGIC_NUMBERS:
-        try:
-            library = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
-        except ImportError:
-            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # lazy import: importable only after main sets sys.path
-
-            raise LayerError(
-                f"layers with zstd need another package: {build_pip_install_command('backports.zstd')}"
-            ) from None
-        found: IO[bytes] = library.ZstdFile(source)
-        return found
+        return cast("IO[bytes]", zstd.ZstdFile(source))
     return source
 
 

@@ -85,7 +85,7 @@ class Container:
         file, cgroup = self.bundle / "exit", self.record.cgroup
         try:
             code, at = int(file.read_text()), file.stat().st_mtime
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         if self._is_terminated and code == KILLED_EXIT_CODE:
             code = TERMINATED_EXIT_CODE

@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -46,9 +46,6 @@ class ContainerRecord(msgspec.Struct):
     """The PID of the container's init process in the node's PID namespace."""
 
 
-Record = TypeVar("Record", SandboxRecord, ContainerRecord)
-
-
 def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
     """Writes a record atomically. Environment variables and arguments are omitted, because they may contain Secrets."""
     if isinstance(record, ContainerRecord):
@@ -59,14 +56,16 @@ def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
     new.replace(folder / _RECORD_FILE_NAME)
 
 
-def load_records(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
+def load_records[Record: (SandboxRecord, ContainerRecord)](
+    folder: Path, kind: type[Record]
+) -> Iterator[tuple[str, Record | None]]:
     """Yields (ID, record) for each sandbox or container that has a subdirectory in ``folder``. The record is
     None if its file is missing or has an incompatible format.
     """
     for each in folder.iterdir():
         try:
             yield each.name, msgspec.json.decode((each / _RECORD_FILE_NAME).read_bytes(), type=kind)
-        except (OSError, msgspec.MsgspecError):
+        except OSError, msgspec.MsgspecError:
             yield each.name, None
 
 

@@ -66,7 +66,7 @@ def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str
         spec: dict[str, Any] = msgspec.json.decode(
             (machine.to_host_path(link.readlink()) if link.is_symlink() else link).read_bytes()
         )
-    except (FileNotFoundError, msgspec.DecodeError):
+    except FileNotFoundError, msgspec.DecodeError:
         return {}
     if not link.is_symlink():  # an older release wrote this spec to disk, so move it to the tmpfs
         link.unlink()

@@ -136,7 +136,7 @@ class LogFiles:
         for number in sorted(self.sizes):
             try:
                 self._index_file(number, self.get_path(number).read_bytes())
-            except (OSError, struct.error, msgspec.DecodeError):
+            except OSError, struct.error, msgspec.DecodeError:
                 self._add_chunk(1, number, 0, 0, crc=-1)  # this reads as the notice of a loss
 
     def _index_file(self, number: int, data: bytes) -> None:

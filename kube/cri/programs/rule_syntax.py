@@ -124,7 +124,7 @@ def _build_rule(image: str, what: Any, base: Path = Path()) -> ImageRule:
     elif isinstance(what, str):
         what = _parse_program(what.strip())
     if isinstance(what, _Fields):
-        fields = msgspec.structs.asdict(what) | {"image": image}
+        fields: dict[str, Any] = msgspec.structs.asdict(what) | {"image": image}
         for name in ("inherit_environment", "localhost_ports", "ignore"):
             fields[name] = tuple(fields[name])
         for name in ("directory", "venv"):

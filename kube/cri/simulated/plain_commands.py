@@ -100,7 +100,7 @@ def simulate_command(
             return _simulate_statements(list(_split_statements(script.strip(), known)), shell.letters)
         is_program = _SYSTEM_FOLDER.sub("", command[0]) in ("sleep", "echo", "true", "false")
         return _simulate_statements([("", list(command))], set()) if is_program else None
-    except (_UnsupportedCommandError, ValueError):  # ValueError means an unclosed quote or an invalid number
+    except _UnsupportedCommandError, ValueError:  # ValueError means an unclosed quote or an invalid number
         return PROBABLY_ENDLESS if shell and _runs_forever(shell.operands[0]) else None
 
 

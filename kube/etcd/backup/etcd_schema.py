@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping, 
 from itertools import chain
 from operator import attrgetter
 from struct import Struct as Layout
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -51,8 +51,6 @@ _UINT64_LAYOUT: Final = Layout(">Q")
 _MAX_INT64: Final = (1 << 63) - 1
 _SORT_BATCH_SIZE: Final = 2048
 """A long list is sorted in chunks of this size, so that other work can run between chunks."""
-
-_T = TypeVar("_T")
 
 
 class SchemaError(Exception):
@@ -173,15 +171,15 @@ def build_buckets(
     )
 
 
-def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[None, None, list[_T]]:
+def sort_incrementally[T](items: Sequence[T], key: Callable[[T], Any]) -> Generator[None, None, list[T]]:
     """Returns the sorted items. Yields every few milliseconds so that the caller can do other work."""
-    runs: list[list[_T]] = []
+    runs: list[list[T]] = []
     for at in range(0, len(items), _SORT_BATCH_SIZE):
         runs.append(sorted(items[at : at + _SORT_BATCH_SIZE], key=key))
         yield
     if len(runs) == 1:
         return runs[0]
-    found: list[_T] = []
+    found: list[T] = []
     for item in heapq.merge(*runs, key=key):
         found.append(item)
         if not len(found) % ELEMENTS_PER_YIELD:

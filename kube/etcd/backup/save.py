@@ -13,7 +13,7 @@ from kube.store.errors import StoreError
 from kube.store.wal.directory import read_member
 
 
-async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
+async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes]) -> None:
     """Writes a temporary file and renames it, so that ``file`` is never incomplete. Raises BackupError."""
     part = file.with_name(f"{file.name}.part")
     try:
@@ -34,7 +34,7 @@ async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> 
         part.unlink(missing_ok=True)
 
 
-async def backup_from_member(path: Path, member: int, *, salvage: bool) -> AsyncGenerator[bytes, None]:
+async def backup_from_member(path: Path, member: int, *, salvage: bool) -> AsyncGenerator[bytes]:
     """Reads one member without starting it, so writes that only other members received are missing.
 
     Raises DataDirectoryError or BackupError.

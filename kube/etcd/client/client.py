@@ -165,9 +165,7 @@ class EtcdClient:
         self._validate_and_record_header(response.header, floor, endpoint)
         return response
 
-    async def stream(
-        self, endpoint: MemberEndpoint, path: str, request: Any
-    ) -> AsyncGenerator[list[Any], None]:
+    async def stream(self, endpoint: MemberEndpoint, path: str, request: Any) -> AsyncGenerator[list[Any]]:
         """Calls a method with many responses, and yields those that have arrived together. Raises StoreError."""
         method = methods_by_path()[path]
         token = await self._get_token(endpoint, path)

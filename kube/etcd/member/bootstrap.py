@@ -116,7 +116,7 @@ class MemberTableClient:
                 # Omit the cluster ID. Peers restored from a backup have a new ID, and would reject the old
                 # one.
                 found = await self.fetch_members(url, Hello(0, 0, 0, PeerConnectionPurpose.MEMBERS))
-            except (OSError, HandshakeRejectedError):
+            except OSError, HandshakeRejectedError:
                 continue
             if wanted(found):
                 return found

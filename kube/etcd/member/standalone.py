@@ -426,7 +426,7 @@ class MemberClientRequestHandler(StoreFrontend):
                         SWEEP_INTERVAL_SECONDS, (last_sweep - self._sweeps) * SWEEP_INTERVAL_SECONDS
                     )
                     return await self._questions.request(leader, ask, seconds) or 0
-            except (NotLeaderError, RequestTimeoutError):
+            except NotLeaderError, RequestTimeoutError:
                 if self._sweeps >= last_sweep:
                     raise
             if self._closed:

@@ -17,7 +17,7 @@ CHUNK_SIZE: Final = 64 * 1024
 """The approximate number of bytes that ``read_log`` yields at a time."""
 
 
-async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes, None]:
+async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> AsyncGenerator[bytes]:
     """Yields the log in chunks, then closes it. ``now`` is the wall-clock time that ``sinceSeconds`` is relative to."""
     try:
         lines = log.available_line_range()

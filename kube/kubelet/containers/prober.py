@@ -199,7 +199,7 @@ def resolve_probe(probe: Probe, container: Container) -> Probe:
     return probe
 
 
-def resolve_named_port(action: A, container: Container) -> A:
+def resolve_named_port[A: (HTTPGetAction, TCPSocketAction)](action: A, container: Container) -> A:
     for port in container.ports:
         if port.name == action.port:
             return replace(action, port=port.container_port)

@@ -5,7 +5,7 @@ objects.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import DELETED, AnyWatchEvent
@@ -16,13 +16,11 @@ from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
 
-T = TypeVar("T", bound=HasMetadata)
-
 RETRY_BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
 """The same back-off as client-go's reflector."""
 
 
-class ObjectWatch(Generic[T]):
+class ObjectWatch[T: HasMetadata]:
     """Watches a single object. The ``seen`` callback receives the current version, then each new version, and
     None when the object is deleted.
 

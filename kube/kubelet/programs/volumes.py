@@ -123,7 +123,7 @@ class HostProgramVolumeManager(VolumeManager):
         assert source.path is not None
         try:
             path = _ensure_sub_path(source.path, part)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             raise sub_path_error(place) from None
         if not source.read_only:
             return path

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -29,11 +29,10 @@ from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
 
-V = TypeVar("V", bound=VolumeManager)
 VOLUME_CHECK_SECONDS: Final = 10.0
 
 
-class VolumeMountingRuntimeHelper(RuntimeHelper, ABC, Generic[V]):
+class VolumeMountingRuntimeHelper[V: VolumeManager](RuntimeHelper, ABC):
     def __init__(self, node: NodeState, volumes: V) -> None:
         super().__init__(node.runtime, node.images, node.script, node.clock, node.record_warning)
         self._node = node

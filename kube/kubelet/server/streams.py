@@ -57,7 +57,7 @@ class KubeletServer:
 
     def container_logs(
         self, namespace: str, name: str, container: str, options: PodLogOptions
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Returns the container's log as a stream of chunks. Raises a 400 ApiError if there is no log."""
         pod = self._pods.find(namespace, name)
         if pod is None:

@@ -93,7 +93,8 @@ def model_groups_on_adopted_nodes(
             continue
         sizes = Counter(map(_get_size, own))
         commonest = min(sizes, key=lambda size: (-sizes[size], size))
-        fields = asdict(group) | {"zones": group.zones or tuple(sorted({*filter(None, map(_get_zone, own))}))}
+        fields = asdict(group)
+        fields["zones"] = group.zones or tuple(sorted({*filter(None, map(_get_zone, own))}))
         samples = tuple(each for each in own if _get_size(each) == commonest)
         modelled.append(_ModelledNodeGroup(**fields, samples=samples))
     return tuple(modelled)

@@ -30,7 +30,7 @@ class UnreachableKubelet:
         name: str,
         container: str,
         options: PodLogOptions,  # noqa: ARG002  # required by the interface
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         url = f"https://{self._address}/containerLogs/{namespace}/{name}/{container}"
         raise ApiError(500, "", f'Get "{url}": {self._dial_error}')
 

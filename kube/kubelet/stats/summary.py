@@ -4,7 +4,7 @@ Semantics: pkg/kubelet/server/stats/summary.go.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import asdict, replace
@@ -41,8 +41,6 @@ from kube.kubelet.stats.types import (
 )
 from kube.kubelet.stats.usage import NodeUsage, running_since
 
-P = TypeVar("P", ContainerStats, PodStats, NodeStats)
-
 
 def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
     """Builds the kubelet's stats summary. The node's CPU and memory usage come from ``usage``, and its other
@@ -57,7 +55,9 @@ def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
     return Summary(node, tuple(build_pod_stats(pod, stats) for pod, stats in usage.pods))
 
 
-def add_swap_and_psi(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
+def add_swap_and_psi[P: (ContainerStats, PodStats, NodeStats)](
+    stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float
+) -> P:
     """Adds swap usage and pressure stall information (PSI)."""
     if swap is None and not pressure:
         return stats

@@ -5,7 +5,7 @@ Semantics: pkg/kubelet/stats/cri_stats_provider.go.
 
 from collections.abc import Collection, Iterable, Mapping
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,7 +20,6 @@ from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
 from kube.kubelet.stats.declared_usage import override_measured_usage
 
-U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
 
 _MIN_CPU_RATE_WINDOW_SECONDS: Final = 10.0
@@ -145,7 +144,7 @@ class HostUsageCollector(UsageCollector):
         )
 
 
-def sum_usage(parts: Iterable[U | None]) -> U | None:
+def sum_usage[U: (CpuUsage, MemoryUsage)](parts: Iterable[U | None]) -> U | None:
     """The sum of all parts that were measured, or None if no part was measured."""
     found = [each for each in parts if each is not None]
     if len(found) <= 1:

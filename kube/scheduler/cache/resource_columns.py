@@ -34,7 +34,7 @@ class _SparseColumn(dict[int, int]):
 
 def to_memoryview(column: Ints) -> memoryview:
     """Returns a memoryview of a NumPy array. Reading single values through the view is more than twice as fast."""
-    return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
+    return memoryview(column)
 
 
 class ResourceColumns:

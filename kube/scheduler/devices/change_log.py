@@ -1,14 +1,12 @@
 """Records which keys have changed since a given position, so that readers recompute only those keys."""
 
 from collections.abc import Hashable, Iterator
-from typing import Final, Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
+from typing import Final
 
 MAX_ENTRIES: Final = 100_000
 
 
-class DeviceChangeLog(Generic[K]):
+class DeviceChangeLog[K: Hashable]:
     """A log that keeps only the latest change of each key. Beyond ``MAX_ENTRIES`` keys, the oldest are dropped."""
 
     def __init__(self) -> None:

@@ -1,14 +1,10 @@
 """Tracks which nodes can access the same devices, so that the allocator runs once for all of those nodes."""
 
-from typing import TypeVar
-
 import numpy as np
 from numpy.typing import NDArray
 
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.devices.pools import DevicePools
-
-S = TypeVar("S", bound=np.generic)
 
 
 class NodeInventoryIdCache:
@@ -40,7 +36,7 @@ class NodeInventoryIdCache:
         return self._numbers
 
 
-def pad_array_with_zeros(column: NDArray[S], size: int) -> NDArray[S]:
+def pad_array_with_zeros[S: np.generic](column: NDArray[S], size: int) -> NDArray[S]:
     """Returns the array, padded with zeros to at least ``size`` elements."""
     missing = size - len(column)
     return np.concatenate([column, np.zeros(missing, column.dtype)]) if missing > 0 else column

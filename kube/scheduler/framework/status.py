@@ -38,12 +38,6 @@ class Code(IntEnum):
 REJECTION_CODES: Final = frozenset({Code.UNSCHEDULABLE, Code.UNSCHEDULABLE_AND_UNRESOLVABLE, Code.PENDING})
 
 
-_SUCCESS: Final = Code.SUCCESS
-"""An alias for speed: on Python 3.11, looking up ``Code.SUCCESS`` is ten times slower, and statuses are
-compared several times per pod.
-"""
-
-
 class Status(Struct, frozen=True):
     """A plugin's result."""
 
@@ -57,7 +51,7 @@ class Status(Struct, frozen=True):
     @property
     def is_success(self) -> bool:
         """Whether the code is ``SUCCESS``."""
-        return self.code is _SUCCESS
+        return self.code is Code.SUCCESS
 
     @property
     def is_skip(self) -> bool:

@@ -17,9 +17,6 @@ class SubQueueName(StrEnum):
 
 
 ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = SubQueueName
-"""Module-level aliases of the enum members, for speed. On Python 3.11, looking up ``SubQueueName.ACTIVE`` is
-ten times slower than looking up ``ACTIVE``.
-"""
 
 
 class QueuedPod(Struct, eq=False):

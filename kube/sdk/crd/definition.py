@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -21,8 +21,6 @@ from kube.client.kinds import get_api_version_and_kind
 from kube.client.mistakes import add_time_zone_hint
 from kube.sdk.crd.empty_defaults import resolve_empty_defaults
 from kube.sdk.crd.schema import build_schema
-
-T = TypeVar("T")
 
 _PATH_STEP: Final = re.compile(r"\[(?:[^\]\"']|\"[^\"]*\"|'[^']*')*\]|\.((?:\\.|[^.\[])+)")
 _METADATA_TYPES: Final = {"creationTimestamp": "date", "deletionTimestamp": "date", "generation": "integer"}
@@ -79,7 +77,7 @@ def get_gvr(cls: type) -> tuple[str, str, str]:
     return group, version, _build_shared_spec(cls)["names"]["plural"]
 
 
-def _decode(kind: type[T], tree: Mapping[str, Any], cls: type) -> T:
+def _decode[T](kind: type[T], tree: Mapping[str, Any], cls: type) -> T:
     try:
         decoded = serializer.decode_strict(kind, serializer.encode(tree), encoded=True)
         if decoded.problems:
@@ -202,7 +200,7 @@ def _get_handler(cls: type) -> CustomObjectHandler:
     )
 
 
-def decode_like_server(data: Mapping[str, Any], cls: type[T]) -> T:
+def decode_like_server[T](data: Mapping[str, Any], cls: type[T]) -> T:
     """Returns the instance for a dict that the class's schema accepts. CEL rules are not evaluated. Raises
     ApiError: 400 for an unknown field, and 422 for an invalid value.
     """

@@ -289,7 +289,7 @@ def _read_field_docstrings(cls: type) -> dict[str, str]:
             continue
         try:
             (definition,) = ast.parse(textwrap.dedent(getsource(each))).body
-        except (OSError, TypeError, SyntaxError):
+        except OSError, TypeError, SyntaxError:
             continue
         for pair in pairwise(getattr(definition, "body", ())):
             match pair:

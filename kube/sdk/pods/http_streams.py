@@ -41,7 +41,7 @@ class HTTPPodStreams:
     def __init__(self, transport: HTTPTransport) -> None:
         self._transport = transport
 
-    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
+    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes]:
         return self._transport.stream(_encode_stream_request(request), request)
 
     @asynccontextmanager

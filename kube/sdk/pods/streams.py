@@ -30,7 +30,7 @@ class PodStreams(Protocol):
     methods raise ApiError.
     """
 
-    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
+    def logs(self, request: ApiRequest) -> AsyncGenerator[bytes]:
         """Yields the log in chunks."""
 
     async def exec(self, request: ApiRequest, stdin: bytes) -> tuple[int, bytes, bytes]:
@@ -55,13 +55,13 @@ async def run_command(
     return CompletedProcess(request.body.command, code, stdout, stderr)
 
 
-class LogLines(AsyncGenerator[str, None]):
+class LogLines(AsyncGenerator[str]):
     """The lines of a log, without line breaks. A real generator would end when a timeout cancels a read."""
 
     # Frameworks choose how to stream a value with inspect.isasyncgen, which calls isinstance.
     __class__: Any = AsyncGeneratorType
 
-    def __init__(self, chunks: AsyncGenerator[bytes, None], pending: PendingCalls) -> None:
+    def __init__(self, chunks: AsyncGenerator[bytes], pending: PendingCalls) -> None:
         self._batches = _split_lines(chunks)
         self._read = ResumableCall[list[str]](pending)
         self._lines: deque[str] = deque()
@@ -121,7 +121,7 @@ def _drop_traceback(task: asyncio.Task[Any]) -> None:
         error.__traceback__ = None
 
 
-async def _split_lines(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[list[str], None]:
+async def _split_lines(chunks: AsyncGenerator[bytes]) -> AsyncGenerator[list[str]]:
     decode, rest = codecs.getincrementaldecoder("utf-8")("replace").decode, ""
     async with aclosing(chunks):
         async for chunk in chunks:

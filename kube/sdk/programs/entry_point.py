@@ -61,7 +61,7 @@ def _parse_arguments(call: str) -> tuple[list[Any], dict[str, Any]]:
         node: Any = ast.parse(call, mode="eval").body
         options = {each.arg: ast.literal_eval(each.value) for each in node.keywords}
         return [ast.literal_eval(each) for each in node.args], options
-    except (SyntaxError, ValueError, AttributeError):
+    except SyntaxError, ValueError, AttributeError:
         raise SourceError(f'a factory takes only literals, as in create_app("dev"), not {call}') from None
 
 

@@ -95,7 +95,7 @@ def _list_wrapped(wrapper: Any) -> list[Any]:
 def _list_parameters(function: Any) -> list[inspect.Parameter]:
     try:
         return list(inspect.signature(function, follow_wrapped=False).parameters.values())
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return []
 
 

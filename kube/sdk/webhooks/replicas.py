@@ -117,7 +117,7 @@ def _read_replicas(configuration: Any) -> dict[str, _Replica]:
         return serializer.decode(
             dict[str, _Replica], configuration.metadata.annotations[_ANNOTATION].encode()
         )
-    except (KeyError, serializer.DecodeError):
+    except KeyError, serializer.DecodeError:
         return {}
 
 

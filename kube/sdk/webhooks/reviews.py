@@ -72,7 +72,7 @@ class Reviewer:
             review = parse_json(body)
             header = {"apiVersion": review["apiVersion"], "kind": review["kind"]}
             uid = review["request"]["uid"]
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             return 400, b"the body is not an AdmissionReview or a ConversionReview"
         hook = route.hook
         seconds = (

@@ -3,11 +3,12 @@
 import inspect
 from collections.abc import Awaitable, Callable, Sequence
 from math import ceil
-from typing import Any, Concatenate, Final, Generic, Literal, NamedTuple, get_type_hints
+from typing import Any, Concatenate, Final, Literal, NamedTuple, get_type_hints
 
 from kube.apimachinery.labels import parse_label_selector
 from kube.base.arguments import explain_unknown_arguments
 from kube.base.durations import Span, parse_positive_duration
+from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_api_version_and_kind, is_user_class
 from kube.client.typed import Selector, build_request_options
 
@@ -39,7 +40,7 @@ class Conversion(NamedTuple):
     functions: dict[tuple[type, type], Callable[[Any], Any]]
 
 
-class Webhook(Generic[T]):
+class Webhook[T: HasMetadata = Any]:
     """The webhooks of one kind, which an ``Operator`` serves. Each function may be ``async``.
 
     ``default(obj)`` returns the object to store, and ``validate(obj)`` returns None. An exception rejects the
@@ -103,7 +104,7 @@ def _find_parameters(function: Callable[..., Any]) -> tuple[str, ...]:
         signature = inspect.signature(function)
         names = tuple(each for each in list(signature.parameters)[1:] if each in _OPTIONAL_PARAMETERS)
         signature.bind("obj", **dict.fromkeys(names))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise TypeError(
             f"{function!r} has to take the object, and may take parameters named {', '.join(_OPTIONAL_PARAMETERS)}"
         ) from None

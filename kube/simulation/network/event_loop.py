@@ -104,7 +104,7 @@ class InMemoryNetworkLoop(selector_events.BaseSelectorEventLoop):
         """The network is created at its first use, so that other runs don't pay for it."""
         self._has_network = True
         if self.get_task_factory() is None:
-            self.set_task_factory(_create_task)  # type: ignore[arg-type]  # the stub also allows generators
+            self.set_task_factory(_create_task)
         network = stack.NetworkStack(self, self._ended_processes, self.findings)
         self._real_sockets.callback(network.real_servers.close)
         return network

@@ -2,13 +2,11 @@
 
 import asyncio
 import decimal
-import gc
 import itertools
 import re
 import signal
-import sys
 from collections.abc import Awaitable, Callable, Mapping
-from contextvars import Context, copy_context
+from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kube.base.concurrency.tasks import TaskOwner
@@ -196,9 +194,5 @@ def _find_cause(log: "ContainerLog") -> str:
 
 
 def find_process(task: asyncio.Task[Any]) -> SimulatedProcess | None:
-    if sys.version_info >= (3, 12):
-        context = task.get_context()
-    else:
-        context = next(filter(Context.__instancecheck__, gc.get_referents(task)))
-    process: SimulatedProcess | None = context.get(CURRENT_PROCESS)
+    process: SimulatedProcess | None = task.get_context().get(CURRENT_PROCESS)
     return process

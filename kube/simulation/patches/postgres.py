@@ -47,7 +47,7 @@ class _Tunnel:
                 while not (inner.is_closed or self._is_listening):
                     self._unsent = self._unsent or _require_data(inner.recv(WINDOW_BYTES))
                     self._unsent = self._unsent[self._real.send(self._unsent) :]
-        except (OSError, EOFError):
+        except OSError, EOFError:
             inner.close()
         if inner.is_closed:
             self.close()

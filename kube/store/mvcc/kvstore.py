@@ -9,7 +9,6 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from operator import attrgetter
-from typing import TypeVar
 
 import msgspec
 
@@ -54,10 +53,7 @@ Change = tuple[KeyValue, KeyValue | None]
 """A key's new version (a tombstone has version 0) and its previous version."""
 
 
-T = TypeVar("T")
-
-
-def run_to_completion(steps: Generator[None, None, T]) -> T:
+def run_to_completion[T](steps: Generator[None, None, T]) -> T:
     """Runs a generator to completion and returns its return value."""
     while True:
         try:
@@ -67,7 +63,7 @@ def run_to_completion(steps: Generator[None, None, T]) -> T:
             return made
 
 
-def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
+def iter_batches[T](items: Iterable[T], size: int) -> Iterator[list[T]]:
     """Yields lists of up to ``size`` items. The iterable must not be modified during the iteration."""
     rest = iter(items)
     while portion := list(islice(rest, size)):

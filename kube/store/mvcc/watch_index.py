@@ -2,14 +2,11 @@
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection
-from typing import Generic, TypeVar
 
 from kube.store.kv import ALL_KEYS_END, prefix_end
 
-T = TypeVar("T")
 
-
-class _PrefixNode(Generic[T]):
+class _PrefixNode[T]:
     """A node in a tree of key prefixes. ``parent`` is the node of the next shorter prefix in the tree, such
     as ``/a`` for ``/a/b``.
     """
@@ -22,7 +19,7 @@ class _PrefixNode(Generic[T]):
         self.items: dict[T, None] = {}
 
 
-class WatchIndex(Generic[T]):
+class WatchIndex[T]:
     """An index of items by key range [key, range_end).
 
     A lookup costs one dict access and one binary search. Watched ranges other than single keys and prefixes
@@ -113,7 +110,7 @@ class WatchIndex(Generic[T]):
             at += 1
 
 
-def _collect_items_of_ancestors(found: list[T], node: _PrefixNode[T] | None) -> None:
+def _collect_items_of_ancestors[T](found: list[T], node: _PrefixNode[T] | None) -> None:
     chain: list[_PrefixNode[T]] = []
     while node is not None:
         chain.append(node)
@@ -122,10 +119,7 @@ def _collect_items_of_ancestors(found: list[T], node: _PrefixNode[T] | None) -> 
         found.extend(each.items)
 
 
-K = TypeVar("K")
-
-
-def _remove_from_multimap(items: dict[K, dict[T, None]], key: K, item: T) -> None:
+def _remove_from_multimap[K, T](items: dict[K, dict[T, None]], key: K, item: T) -> None:
     of_key = items[key]
     del of_key[item]
     if not of_key:

@@ -298,10 +298,10 @@ def read_store_info(path: Path) -> StoreMetadataFile | None:
 
 
 def _is_directory(path: Path) -> bool:
-    """Raises OSError. Since Python 3.14, ``is_dir`` takes an unreadable directory for a missing one."""
+    """Raises OSError. ``is_dir`` takes an unreadable directory for a missing one."""
     try:
         return path.is_dir() if os.name == "nt" else stat.S_ISDIR(path.stat().st_mode)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
 
 

@@ -5,7 +5,6 @@ The ``system`` fixture also checks that nothing is left when the actor system ha
 """
 
 import asyncio
-import sys
 
 import pytest
 
@@ -26,11 +25,9 @@ def eager_loop():
 
 
 def pytest_asyncio_loop_factories(config, item):
-    factories = {"asyncio": asyncio.new_event_loop}
+    factories = {"asyncio": asyncio.new_event_loop, "eager": eager_loop}
     if uvloop is not None:
         factories["uvloop"] = uvloop.new_event_loop
-    if sys.version_info >= (3, 12):
-        factories["eager"] = eager_loop
     return factories
 
 

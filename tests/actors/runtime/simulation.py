@@ -300,7 +300,7 @@ class World:
         record.sent += 1
         try:
             yield Letter(next(self.numbers), sender)
-        except (MailboxFullError, AskCycleError):
+        except MailboxFullError, AskCycleError:
             record.sent -= 1
         self.check(record.ref.depth <= record.mailbox.capacity, "a mailbox exceeded its limit")
 

@@ -163,7 +163,7 @@ def test_validation_never_raises_for_a_decodable_pod(tree, data):
             node = child
     try:
         pod = build(tree)
-    except (ValueError, msgspec.ValidationError):
+    except ValueError, msgspec.ValidationError:
         return
     errors = validate(apply_defaults(pod))
     assert all(str(error) for error in errors)

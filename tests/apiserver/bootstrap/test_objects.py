@@ -84,7 +84,7 @@ async def versions(server):
     for row in server.table.list_storage_version_resources():
         try:
             listed = await server.client.call(ApiRequest(verb="list", resource=row))
-        except (ApiError, LookupError):
+        except ApiError, LookupError:
             continue
         found |= {
             (obj.kind, obj.metadata.namespace, obj.metadata.name): obj.metadata.resource_version

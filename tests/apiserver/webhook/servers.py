@@ -70,7 +70,7 @@ async def serve(
                     return
                 writer.write(reply)
                 await writer.drain()
-        except (asyncio.IncompleteReadError, asyncio.CancelledError, OSError):
+        except asyncio.IncompleteReadError, asyncio.CancelledError, OSError:
             pass
         finally:
             writer.close()

@@ -3,8 +3,8 @@
 import gzip
 import os
 import stat
-import sys
 import tarfile
+from compression import zstd
 
 import pytest
 
@@ -130,7 +130,6 @@ async def test_a_decompression_bomb_is_stopped_before_the_disk_is_full(unpacked)
 
 
 async def test_other_compressions_and_missing_padding(unpacked):
-    zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
     content = layer(entry("file", b"abc"))
     assert (await unpacked(content=content, compress=zstd.compress) / "file").read_bytes() == b"abc"
     notes = b"\x50\x2a\x4d\x18\x01\x00\x00\x00n"  # a skippable frame

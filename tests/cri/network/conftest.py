@@ -41,7 +41,7 @@ class Hosts:
         try:
             async with asyncio.timeout(SECONDS_TO_CONNECT):
                 await asyncio.get_running_loop().sock_connect(client, (address, port))
-        except (TimeoutError, OSError):
+        except TimeoutError, OSError:
             client.close()
             return None
         reader, writer = await asyncio.open_connection(sock=client)

@@ -45,7 +45,7 @@ async def run(cluster: Cluster, args: list[str], *, image: str = "shell", policy
     await cluster.client.create_from_manifest(POD.format(args=json.dumps(args), image=image, policy=policy))
 
 
-def follow(cluster: Cluster, *, previous: bool = False) -> AsyncGenerator[bytes, None]:
+def follow(cluster: Cluster, *, previous: bool = False) -> AsyncGenerator[bytes]:
     server = cluster.nodes["node-0"].server
     assert server is not None
     options = PodLogOptions(follow=not previous, previous=previous)

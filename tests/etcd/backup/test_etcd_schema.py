@@ -2,7 +2,7 @@
 
 import random
 from collections.abc import Generator
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from hypothesis import given, settings
@@ -35,10 +35,8 @@ from kube.store.requests import (
 )
 from tests.etcd.backup.bolt.test_writer import Contents, read, written
 
-T = TypeVar("T")
 
-
-def finished(making: Generator[None, None, T]) -> tuple[int, T]:
+def finished[T](making: Generator[None, None, T]) -> tuple[int, T]:
     """The number of steps, and the result."""
     steps = 0
     while True:
@@ -345,7 +343,7 @@ def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]])
         data[place : place + len(value)] = value
     try:
         found = read_etcd_state(BoltDatabase(memoryview(data)))
-    except (CorruptFileError, SchemaError):
+    except CorruptFileError, SchemaError:
         return
     StateMachine.restore(found.state, lambda: 0.0)
 

@@ -34,7 +34,8 @@ class SimulatedCluster(Cluster):
         extensions = ClusterExtensions(
             wrap_transport=self._connect, node_parts=lambda config, _: self._create_parts(config)
         )
-        super().__init__(**settings | {"clock": self.wall_clock, "extensions": extensions})
+        settings |= {"clock": self.wall_clock, "extensions": extensions}
+        super().__init__(**settings)
         self.connections: dict[str, Connection] = {}
         self.crashes: dict[str, int] = {}
         """How often the simulation has crashed each actor, by path."""

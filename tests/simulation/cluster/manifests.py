@@ -1,6 +1,6 @@
 """The workloads that simulated users create. A seed decides how their pods start, run and end."""
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -21,8 +21,6 @@ from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.api.types.resource_v1 import DeviceClass, ResourceClaimTemplate, ResourceSlice
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.base.chance import SeededRandom
-
-T = TypeVar("T")
 
 SIM: Final = "sim.kube-actors.dev/"
 TAINTS: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
@@ -71,7 +69,7 @@ def template(chance: SeededRandom, app: str, **options: Any) -> PodTemplateSpec:
     return msgspec.convert(_template(chance, app, **options), PodTemplateSpec)
 
 
-def make(kind: type[T], namespace: str, name: str, spec: dict[str, Any]) -> T:
+def make[T](kind: type[T], namespace: str, name: str, spec: dict[str, Any]) -> T:
     return msgspec.convert({"metadata": {"namespace": namespace, "name": name}, "spec": spec}, kind)
 
 

@@ -5,7 +5,7 @@ it.
 import errno
 import random
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -14,8 +14,6 @@ from kube.store.wal.log import WalOptions
 from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 
-T = TypeVar("T")
-
 IDENTITY = WalIdentity(0xC1, 1)
 SMALL = StorageOptions(
     wal=WalOptions(segment_bytes=400, allocation=128, reserve=64), snapshot_bytes=200, piece_bytes=64
@@ -23,7 +21,7 @@ SMALL = StorageOptions(
 SECTOR = 16
 
 
-def run(coroutine: Coroutine[Any, Any, T]) -> T:
+def run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never waits, as with an InlineIoExecutor."""
     try:
         coroutine.send(None)

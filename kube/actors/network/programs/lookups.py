@@ -117,6 +117,6 @@ def _is_cluster_name(name: str) -> bool:
 async def _is_known_to_host(name: str) -> bool:
     try:
         await asyncio.get_running_loop().getaddrinfo(name, None)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False
     return True

@@ -1,7 +1,7 @@
 """Pairs admission policies with their bindings, ordered by name."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -10,7 +10,6 @@ from kube.apiserver.admission.matching import MatchCriteria, match_criteria_from
 
 Policy = admission.ValidatingAdmissionPolicy | admission.MutatingAdmissionPolicy
 Binding = admission.ValidatingAdmissionPolicyBinding | admission.MutatingAdmissionPolicyBinding
-Compiled = TypeVar("Compiled")
 
 _MATCH_ALL_RULES: Final = (
     admission.NamedRuleWithOperations(
@@ -33,14 +32,14 @@ def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteri
     )
 
 
-class PolicyWithBindings(Struct, Generic[Compiled], frozen=True):
+class PolicyWithBindings[Compiled](Struct, frozen=True):
     policy: Any
     constraints: MatchCriteria
     compiled: Compiled
     bindings: tuple[tuple[Any, MatchCriteria], ...]
 
 
-class CompiledPolicyCache(Generic[Compiled]):
+class CompiledPolicyCache[Compiled]:
     """Pairs policies with their bindings, and caches the compiled policies."""
 
     def __init__(self, compiler: Callable[[Any], Compiled]) -> None:

@@ -41,7 +41,7 @@ class LocalPodStreams:
         self._find_kubelet = find_kubelet
         self._remote = remote
 
-    async def logs(self, request: ApiRequest) -> AsyncGenerator[bytes, None]:
+    async def logs(self, request: ApiRequest) -> AsyncGenerator[bytes]:
         found: PodStream | None = await self._backend.connect(request, self._user)
         if found is None:
             return

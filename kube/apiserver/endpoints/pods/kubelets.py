@@ -19,7 +19,7 @@ class KubeletStreamingAPI(Protocol):
 
     def container_logs(
         self, namespace: str, name: str, container: str, options: PodLogOptions
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yields the container's log in chunks. Raises ApiError."""
 
     def exec(self, namespace: str, name: str, container: str, command: Sequence[str]) -> Run: ...

@@ -160,8 +160,8 @@ async def _rewrite_response(response: HttpResponse, links: LinkRewriter) -> None
 
 
 async def _buffer_body_if_under_limit(
-    pieces: AsyncGenerator[bytes, None],
-) -> bytes | AsyncGenerator[bytes, None]:
+    pieces: AsyncGenerator[bytes],
+) -> bytes | AsyncGenerator[bytes]:
     """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_REWRITTEN_PAGE_BYTES``."""
     kept: list[bytes] = []
     size = 0
@@ -173,7 +173,7 @@ async def _buffer_body_if_under_limit(
     return b"".join(kept)
 
 
-async def _prepend_chunk(first: bytes, pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def _prepend_chunk(first: bytes, pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
     yield first
     async for piece in pieces:
         yield piece

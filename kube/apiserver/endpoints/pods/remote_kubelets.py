@@ -65,7 +65,7 @@ class RemoteKubelets:
         self._contexts = TlsContextCache()
         self.ports = RemotePodPortTunnels(self._kubelet_url, self._dial)
 
-    async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes, None]:
+    async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes]:
         """Returns a stream of the container's log. ``request`` is the client's request. Raises ApiError."""
         options: PodLogOptions = found.options
         query = urlencode(tuple(_pod_log_query_params(options)))
@@ -180,7 +180,7 @@ def _format_address(address: WebhookServiceAddress) -> str:
     return join_host_port(address.host, address.port)
 
 
-async def _single_chunk_stream(body: Any) -> AsyncGenerator[bytes, None]:
+async def _single_chunk_stream(body: Any) -> AsyncGenerator[bytes]:
     yield body
 
 

@@ -61,7 +61,7 @@ class RemoteTerminal:
         try:
             size = json.loads(data)
             return int(size["Width"]), int(size["Height"])
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return None
 
 

@@ -30,7 +30,7 @@ _LOG_PROTOCOLS: Final = ("binary.k8s.io", "base64.binary.k8s.io")
 _SPDY_HEADER: Final = "X-Stream-Protocol-Version"
 
 
-def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes, None]) -> HandlerResponse:
+def serve_log(request: HttpRequest, pieces: AsyncGenerator[bytes]) -> HandlerResponse:
     if request.upgrade != "websocket":
         return HttpResponse(200, pieces, "text/plain")
     protocol = negotiate_subprotocol(request, _LOG_PROTOCOLS, ())
@@ -70,7 +70,7 @@ def serve_port_forward(
 
 
 async def _send_log(
-    pieces: AsyncGenerator[bytes, None],
+    pieces: AsyncGenerator[bytes],
     protocol: str,
     connection: UpgradableConnection,
     request: HttpRequest,

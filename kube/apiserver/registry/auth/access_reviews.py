@@ -146,7 +146,9 @@ def build_access_review_handlers(
     }
 
 
-def _drop_disabled_selectors(ctx: RequestContext, review: Any) -> Any:
+def _drop_disabled_selectors[
+    R: (v1.SubjectAccessReview, v1.LocalSubjectAccessReview, v1.SelfSubjectAccessReview)
+](ctx: RequestContext, review: R) -> R:
     asked = review.spec.resource_attributes
     if asked is None or "AuthorizeWithSelectors" in ctx.features:
         return review

@@ -5,15 +5,12 @@ spread).
 """
 
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
 
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Pod, PodAffinity, PodAffinityTerm, PodAntiAffinity, PodSpec
 from kube.apimachinery.meta.v1 import LabelSelector, LabelSelectorRequirement
 from kube.base.cache import memoize_recent_calls
-
-AffinityT = TypeVar("AffinityT", PodAffinity, PodAntiAffinity)
 
 
 def with_label_keys_merged(pod: Pod, *, in_constraints: bool = True) -> PodSpec:
@@ -52,7 +49,9 @@ def _merge_keys_into_spec(spec: PodSpec, labels: Mapping[str, str]) -> PodSpec:
     return spec if merged == spec else merged
 
 
-def _merge_keys_into_affinity(affinity: AffinityT | None, labels: Mapping[str, str]) -> AffinityT | None:
+def _merge_keys_into_affinity[AffinityT: (PodAffinity, PodAntiAffinity)](
+    affinity: AffinityT | None, labels: Mapping[str, str]
+) -> AffinityT | None:
     if affinity is None:
         return None
     return replace(

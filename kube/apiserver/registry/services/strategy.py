@@ -6,7 +6,7 @@ storage/alloc.go, storage/storage.go); the page "Service"; KEP-563 (IP families)
 """
 
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -69,7 +69,7 @@ class ServiceStrategy(RegistryStrategy):
         return replace(new, spec=spec)
 
     def prepare_for_update(self, ctx: RequestContext, new: Service, old: Service) -> Service:
-        new = super().prepare_for_update(ctx, new, old)
+        new = cast("Service", super().prepare_for_update(ctx, new, old))
         if new.spec.type != services.LOAD_BALANCER and new.status.load_balancer.ingress:
             new = replace(new, status=replace(new.status, load_balancer=LoadBalancerStatus()))
         spec = _without_type_dependent_fields(new.spec, old.spec)

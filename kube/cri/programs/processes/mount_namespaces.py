@@ -103,7 +103,7 @@ async def remount(plan: MountPlan, pid: int) -> bool:
     """A bind mount keeps showing a deleted directory, even if its path exists again. Returns whether all are current."""
     try:
         return not await _run_launcher("remount", str(pid), *plan.prepare_arguments())
-    except (OSError, RuntimeServiceError):
+    except OSError, RuntimeServiceError:
         return False
 
 

@@ -56,7 +56,7 @@ async def image(real_node: None, registry: str, images: Path) -> str:
 
 
 @pytest.fixture
-async def cluster(real_node: None, images: Path) -> AsyncGenerator[Cluster, None]:
+async def cluster(real_node: None, images: Path) -> AsyncGenerator[Cluster]:
     made = Cluster(nodes=1, runtime="oci", image_dir=images, dns_upstreams=())
     try:
         await made.start()

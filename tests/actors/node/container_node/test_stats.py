@@ -130,7 +130,7 @@ async def test_pods_reach_the_kubelet_at_the_address_of_its_node(cluster: Cluste
                     sock=client, ssl=tls, server_hostname=node.config.node_ip
                 )
                 break
-            except (ssl.SSLError, ConnectionError):  # until the server has its certificate
+            except ssl.SSLError, ConnectionError:  # until the server has its certificate
                 await asyncio.sleep(0.05)
         writer.write(b"GET /metrics/resource HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n")
         assert b"node_memory_working_set_bytes" in await reader.read()

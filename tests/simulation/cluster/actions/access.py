@@ -107,13 +107,14 @@ async def ask_for_certificate(users: Users) -> str | None:
     names = (node,) if "server auth" in usages else ()
     request = _request(users.chance, node, names)
     spec = {"signerName": signer, "usages": usages, "request": request.public_bytes(Encoding.PEM)}
-    asked = _meta(f"{node}-{users.chance.suffix()}") | {"spec": spec}
+    name = f"{node}-{users.chance.suffix()}"
+    asked = _meta(name) | {"spec": spec}
     await users.client.create(msgspec.convert(asked, CertificateSigningRequest))
     owners = {
         f"{owner}{part}": "a" for owner in ("pod", "serviceAccount", "node") for part in ("Name", "UID")
     }
     for_pod = {"signerName": signer, "stubPKCS10Request": request.public_bytes(Encoding.DER), **owners}
-    asked = _meta(asked["metadata"]["name"], "default") | {"spec": for_pod}
+    asked = _meta(name, "default") | {"spec": for_pod}
     await users.client.create(msgspec.convert(asked, PodCertificateRequest))
     return "Certificate asked for"
 

@@ -8,15 +8,11 @@ histories of this length.
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from math import inf
-from typing import Generic, TypeVar
 
 from msgspec import Struct
 
-S = TypeVar("S")
-I = TypeVar("I")  # noqa: E741  # an input
 
-
-class Interval(Struct, Generic[I], frozen=True):
+class Interval[I](Struct, frozen=True):
     """An operation that took effect at one moment between ``call`` and ``returned``, which are numbers of
     events.
 
@@ -29,7 +25,7 @@ class Interval(Struct, Generic[I], frozen=True):
     optional: bool = False
 
 
-class Verdict(Struct, Generic[I], frozen=True):
+class Verdict[I](Struct, frozen=True):
     """``order`` is a sequential history that explains all operations. If there is none, it is the longest
     that explains some of them, and no operation in ``stuck`` can follow it. ``decided`` is False if the
     budget ended the search.
@@ -41,7 +37,7 @@ class Verdict(Struct, Generic[I], frozen=True):
     decided: bool = True
 
 
-def check(
+def check[I, S](
     history: Sequence[Interval[I]],
     start: S,
     step: Callable[[S, I], S | None],
@@ -56,7 +52,7 @@ def check(
     return _Search(history, step, fingerprint).run(start, budget)
 
 
-class _Search(Generic[S, I]):
+class _Search[S, I]:
     """A depth-first search over the orders that real time allows.
 
     ``done`` is a bit mask of operations: first the answered ones in the order of their calls, then the
