@@ -17,7 +17,7 @@ COMMANDS = {
     "rust": ["cargo test --locked"],
     "typescript": ["npm ci --ignore-scripts --no-audit --no-fund", "npm test"],
 }
-BUILD_OUTPUT = shutil.ignore_patterns("target", "node_modules", "dist")
+BUILD_OUTPUT = shutil.ignore_patterns("target", "node_modules")
 
 
 def install_kube(home: Path) -> Path:
