@@ -97,6 +97,8 @@ async def wait_for_thread[T](result: asyncio.Future[T]) -> T:
         handoff = _GIL_HANDOFFS[loop] = _GilHandoff(loop)
     handoff.waiters += 1
     try:
+        if result.done():  # the thread has had the GIL since it started, and callers rely on a yield here
+            await asyncio.sleep(0)
         return await result
     finally:
         # An exception's traceback holds this frame, and the future holds the exception. That cycle would keep

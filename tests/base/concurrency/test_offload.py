@@ -129,3 +129,11 @@ def test_a_loop_releases_the_gil_at_one_rate_until_its_last_waiter_leaves(monkey
             assert await count_sleeps() == 0
 
     run(main())
+
+
+async def test_other_tasks_run_even_if_the_thread_has_already_finished():
+    loop, ran = asyncio.get_running_loop(), []
+    result = loop.create_future()
+    result.set_result("done")
+    loop.call_soon(ran.append, "other")
+    assert (await wait_for_thread(result), ran) == ("done", ["other"])
