@@ -48,6 +48,14 @@ class Browser:
     async def open(self, url: str) -> None:
         await self.call("POST", "/url", url=url)
 
+    async def open_api_server(self, url: str) -> None:
+        """Opens a page of the API server without its icon. The server closes the connection of that anonymous
+        request, and Chromium would fail a ``fetch`` that it has just assigned to the same connection.
+        """
+        for command, parameters in (("enable", {}), ("setBlockedURLs", {"urls": ["*/favicon.ico"]})):
+            await self.call("POST", "/goog/cdp/execute", cmd=f"Network.{command}", params=parameters)
+        await self.open(f"{url}/version")
+
     async def open_window(self, url: str) -> str:
         """Switches to a new window, which is visible beside the others, and returns its handle."""
         handle = (await self.call("POST", "/window/new", type="window"))["handle"]

@@ -93,7 +93,7 @@ async def test_the_browser_gets_a_streaming_list_and_resumes(cluster, tmp_path):
     """
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         async with chromium(Path(profile), "--ignore-certificate-errors") as browser:
-            await browser.open(f"{cluster.url}/version")
+            await browser.open_api_server(cluster.url)
             await browser.run(
                 code("js", "function watch") + start,
                 token,
@@ -145,7 +145,7 @@ async def test_a_browser_holds_200_fetch_watches_with_a_certificate_that_it_trus
             flag = f"--ignore-certificate-errors-spki-list={trusted.decode()}"
             browser = await stack.enter_async_context(chromium(profile, flag))
             port = re.search(r"127.0.0.1:(\d+)", (tmp_path / "config").read_text())[1]
-            await browser.open(f"https://localhost:{port}/version")
+            await browser.open_api_server(f"https://localhost:{port}")
             await browser.run(code("js", "async function* events") + start)
             await client.create(web("red"))
             await browser.until("seen === 200")

@@ -72,12 +72,17 @@ async def follow_with_program(home, *command):
 
 @asynccontextmanager
 async def follow_with_browser(browser, url):
-    script = (
-        SOURCES / "follow.js"
-    ).read_text() + "window.text = ''; follow(...arguments, (more) => text += more);"
-    await browser.open(url.partition("/api/")[0] + "/version")
+    script = (SOURCES / "follow.js").read_text()
+    script += "window.text = ''; window.hasEnded = false;"
+    script += "follow(...arguments, (more) => text += more).finally(() => hasEnded = true);"
+
+    async def shown(text):
+        await browser.until("hasEnded || text.includes(arguments[0])", text)
+        assert text in await browser.run("return text"), await browser.complaints()
+
+    await browser.open_api_server(url.partition("/api/")[0])
     await browser.run(script, url, TOKEN)
-    yield lambda text: browser.until("text.includes(arguments[0])", text)
+    yield shown
 
 
 async def start_nginx(stack, home, url):
