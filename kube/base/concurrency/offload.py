@@ -4,6 +4,8 @@ A computation reports its cost with `cost.charge_loop_work_budget`. If it exceed
 a thread. It must therefore have no side effects, and the objects that it reads must not change.
 """
 
+import glob  # noqa: F401  # pathlib would import it at its first use, which may be in a thread
+import shutil  # noqa: F401  # likewise
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
