@@ -11,6 +11,8 @@ from pathlib import Path
 
 import aiohttp
 
+from tests.store.servers import free_port
+
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 """The key of an element's id, a constant of the protocol."""
 ARGUMENTS = (
@@ -105,17 +107,17 @@ async def chromium(profile: Path, *arguments: str) -> AsyncIterator[Browser]:
     environment = os.environ | {"HOME": str(profile)}  # Chromium writes there despite --user-data-dir
     driver = await asyncio.create_subprocess_exec(
         found[1],
-        "--port=0",
+        f"--port={free_port()}",  # for 0, it takes a port of IPv6, and exits if IPv4's is in use
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         start_new_session=True,
     )
     try:
-        port = None
+        port, output = None, ""
         while port is None:
-            line = (await driver.stdout.readline()).decode()
-            assert line, "chromedriver has ended"
+            output += (line := (await driver.stdout.readline()).decode())
+            assert line, f"chromedriver has ended:\n{output}"
             port = re.search(r"successfully on port (\d+)", line)
         flags = [*ARGUMENTS, f"--user-data-dir={profile}", *arguments]
         if hasattr(os, "geteuid") and os.geteuid() == 0:

@@ -249,7 +249,11 @@ class Terminals:
 
     def enter_python(self, transcript: str) -> None:
         if self.python is None:
-            self.python = self._start("python -u -m asyncio")
+            # Without a terminal, the prompt of Python 3.15 takes each line for a whole statement.
+            start = "import _pyrepl.console as c, runpy; del c.InteractiveColoredConsole.runsource"
+            self.python = self._start(
+                f"""python -u -c '{start}; runpy.run_module("asyncio", None, "__main__")'"""
+            )
         lines = transcript.splitlines()
         typed = [line[4:] for line in lines if line.startswith((">>>", "..."))]
         expected = [line for line in lines if not line.startswith((">>>", "..."))]

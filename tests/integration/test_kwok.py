@@ -258,7 +258,7 @@ async def test_stages_play_nodes_and_pods():
         assert is_node_ready(await client.get(Node, "a"))
         renewals = (await whole.store.range(LEASE)).kvs[0].version - before.kvs[0].version
         assert 11 <= renewals <= 13
-        kubelet = whole._find_kubelet("a")
+        kubelet = whole._lifecycle._find_kubelet("a")
         log = kubelet.container_logs("default", "web", "c", PodLogOptions())
         assert [piece async for piece in log] == [b"hello\n"]
         _, summary = await kubelet.get_endpoint_content("/stats/summary", {})
@@ -267,7 +267,7 @@ async def test_stages_play_nodes_and_pods():
         await whole.start_component("controller-manager")
         await client.create(pod("later", "a"))
         await client.wait_for(Pod, "later", is_pod_ready, timeout=60)
-        kubelet = whole._find_kubelet("a")
+        kubelet = whole._lifecycle._find_kubelet("a")
         assert [piece async for piece in kubelet.container_logs("default", "later", "c", PodLogOptions())]
         _, metrics = await kubelet.get_endpoint_content("/metrics/cadvisor", {})
         assert b"machine_cpu_cores" in metrics

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.long, needs.signals]
 OURS = "-P -m kube program shop:{} --host 127.0.0.1 --port {{port}}"
 SERVERS = {
     "asgi": OURS.format("create_asgi"),
-    "asgi-uvicorn": "-m uvicorn shop:create_asgi --port {port}",
+    "asgi-uvicorn": "-m uvicorn --factory shop:create_asgi --port {port}",
     "wsgi": OURS.format("create_wsgi(threads=12) --threads 12"),
     "wsgi-gunicorn": "-m gunicorn shop:create_wsgi(threads=12) --threads 12 --bind 127.0.0.1:{port}",
     "aiohttp": OURS.format("create_aiohttp"),

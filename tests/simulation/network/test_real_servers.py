@@ -17,6 +17,9 @@ from tests.simulation.patches.runs import simulate
 
 pytestmark = pytest.mark.long
 
+WRITERS = []
+"""The running test's connections, which are closed at its end."""
+
 
 class SlowEcho(socketserver.StreamRequestHandler):
     def handle(self):
@@ -44,13 +47,23 @@ def run_with_server(address, test):
     async def prepare(kube_cluster):
         await add_pod(kube_cluster, "db", image="db")
         await add_service(kube_cluster, "db")
-        await test(kube_cluster)
+        try:
+            await test(kube_cluster)
+        finally:
+            while WRITERS:
+                WRITERS.pop().close()
 
     simulate(prepare, programs=[ImageRule(image="db", address="{}:{}".format(*address))])
 
 
-async def connect():
+async def open_streams():
     streams = await asyncio.open_connection("db", 80)
+    WRITERS.append(streams[1])
+    return streams
+
+
+async def connect():
+    streams = await open_streams()
     assert await streams[0].readline() == b"hello\n"
     return streams
 
@@ -134,7 +147,7 @@ def busy_address(monkeypatch):
 def test_the_clock_waits_for_a_busy_server_also_in_the_middle_of_a_reply(busy_address):
     async def test(_):
         async with asyncio.timeout(1):
-            await echo(await asyncio.open_connection("db", 80))
+            await echo(await open_streams())
 
     run_with_server(busy_address, test)
 
@@ -143,7 +156,7 @@ def test_the_clock_waits_for_a_busy_server_also_in_the_middle_of_a_reply(busy_ad
 def test_a_server_that_never_pauses_gets_a_warning_instead_of_stopping_the_clock(busy_address, monkeypatch):
     async def test(_):
         with pytest.raises(TimeoutError):
-            await asyncio.wait_for(echo(await asyncio.open_connection("db", 80), bytes(100)), 0.1)
+            await asyncio.wait_for(echo(await open_streams(), bytes(100)), 0.1)
 
     monkeypatch.setattr(server_clock, "MAX_BUSY_SECONDS", 0.1)
     with pytest.warns(RuntimeWarning, match="A real server was busy"):
