@@ -192,7 +192,9 @@ async def _write_to_watches(target: Target, protocol: str, count: int, writes: i
 
 async def _start_manager(target: Target, protocol: str, program: Path, kubeconfig: Path) -> float:
     environment = os.environ | ({} if protocol == "h2" else {"DISABLE_HTTP2": "true"})
-    flags = f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=5000"
+    flags = [f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0", "--kube-api-qps=5000"]
+    # The kubeconfig has no CA, so this controller and the cluster's own would overwrite each other without end.
+    flags.append("--controllers=*,-root-ca-certificate-publisher-controller")
     before = processor_seconds(target.pids)
     manager = await asyncio.create_subprocess_exec(
         program, *flags, env=environment, stderr=subprocess.DEVNULL
