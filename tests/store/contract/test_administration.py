@@ -24,6 +24,7 @@ async def test_status_reports_the_state_of_the_store(world: World) -> None:
     async with asyncio.timeout(60):
         while (status := await store.status()).revision < revision:  # noqa: ASYNC110  # the member that answers may lag
             await asyncio.sleep(0.01)
+    status = await store.status()  # the keys are counted first, so the member may have caught up in between
     members = await store.members()
     assert status.member in status.members
     assert status.leader in status.members
