@@ -23,7 +23,8 @@ def main() -> None:
     elif find_spec("kube") is None:
         sys.exit(
             f"its virtual environment has {sys.implementation.cache_tag}, and the cluster {tag}: "
-            "install kube-actors there, or give the rule a command, such as uvicorn main:app --port 8000"
+            "install kube-actors there, which needs Python 3.15 or later, "
+            "or give the rule a command, such as uvicorn main:app --port 8000"
         )
     if sys.argv[1] != "--check":
         from kube.sdk.programs.container import run_program  # noqa: PLC0415  # needs the import path
