@@ -16,6 +16,7 @@ from kube.types import Duration, Quantity, Time
 from tests.sdk.contract.world import manifest
 from tests.sdk.test_controller import CRD, EPOCH, on_virtual_time, website
 from tests.sdk.test_deployed_controller import BARE, Calls, do_nothing, secret
+from tests.sdk.test_waits import until_hit
 
 
 @on_virtual_time
@@ -220,8 +221,12 @@ async def test_a_controller_that_can_no_longer_watch_is_not_ready():
         aiohttp.ClientSession() as http,
     ):
         await wait_for_readyz("ok")
-        with cluster.faults.fail(resource="secrets", status=403):
-            cluster.faults.break_watches(resource="secrets").remove()
+        # The controller is ready after its list, so its watch may not be open yet. The first rule covers both cases.
+        with (
+            cluster.faults.break_watches(resource="secrets", times=1),
+            cluster.faults.fail(resource="secrets", status=403) as refusal,
+        ):
+            await until_hit(refusal)
             await wait_for_readyz("the controller can't list or watch")
         await wait_for_readyz("ok")
 
