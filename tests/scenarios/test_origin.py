@@ -12,7 +12,7 @@ from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery import serializer
 from kube.apimachinery.config_files import ConfigFileError
 from kube.client import manifest
-from kube.kubelet.pods.probe_manager import ProbeManager
+from kube.cri.simulated.probes import SimulatedProbes
 from kube.scenarios.inputs.references import COPY_LABEL, rename_objects
 from kube.scenarios.reporting import verdict
 from kube.simulation import LoopClock, loop
@@ -42,8 +42,8 @@ MONITOR = {"apiVersion": "example.com/v1alpha1", "kind": "Monitor", "metadata": 
 def test_a_dump_that_is_left_alone_stays_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its probes rest, because they would take most of the time."""
     (tmp_path / "dump.gz").write_bytes(gzip.compress(DUMP.read_bytes()))
-    passes, run = [], ProbeManager.run
-    monkeypatch.setattr(ProbeManager, "run", lambda *arguments: passes.append(1) or run(*arguments))
+    passes, probe = [], SimulatedProbes.probe
+    monkeypatch.setattr(SimulatedProbes, "probe", lambda *arguments: passes.append(1) or probe(*arguments))
     result = play(tmp_path, origin="dump.gz", duration="20m")
     assert verdict.describe_problems(result) == []
     assert {each.name: each.ready for each in result.availability} == {

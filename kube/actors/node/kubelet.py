@@ -131,7 +131,7 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
         if self._heartbeat is not None:
             self._heartbeat.stop()
         for worker in self._workers.values():
-            worker.cancel_timer()
+            worker.stop_timers()
         if self._stream is not None:
             self._stream.stop()
 

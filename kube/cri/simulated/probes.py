@@ -1,8 +1,8 @@
 """The probes of simulated containers, whose results come from the pod's annotations and the probe's command."""
 
-from collections.abc import Mapping
+from collections.abc import Coroutine, Mapping
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kube.api.types.core_v1 import Probe
 from kube.base.clock import Clock, SteadyWallClock
@@ -28,15 +28,17 @@ class SimulatedProbes:
     def has_simulated_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
         return has_readiness_annotation(annotations, container)
 
-    async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
+    def probe(
+        self, kind: str, container_id: str, pod_ip: str, probe: Probe
+    ) -> tuple[bool, str] | Coroutine[Any, Any, tuple[bool, str]] | None:
         try:
             container = self._runtime.get_container(container_id)
         except RuntimeNotFoundError:
-            return False, "the container is not running"
+            return None
         if container.status.state is not ContainerState.RUNNING:
-            return False, "the container is not running"
+            return None
         if container.config is not None:
-            return await self._probe_host_program(container, pod_ip, probe)
+            return self._probe_host_program(container, pod_ip, probe)
         if container.steady_start is None:
             container.steady_start = self._clock.convert_past(container.status.started_at)
         age, behaviour = self._clock.now() - container.steady_start, container.behaviour
@@ -47,9 +49,9 @@ class SimulatedProbes:
                 may_pass, results = age >= behaviour.started_after, behaviour.startup
             case _:
                 may_pass, results = age >= behaviour.ready_after, behaviour.readiness
-        if not may_pass or not results.value_at(age):
-            return False, "the annotations of the simulated pod make the probe fail"
         is_scripted = results is not ALWAYS_TRUE
+        if not may_pass or (is_scripted and not results.value_at(age)):
+            return False, "the annotations of the simulated pod make the probe fail"
         return (True, "") if is_scripted else _interpret_probe(container, probe)
 
     async def _probe_host_program(

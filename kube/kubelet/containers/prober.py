@@ -7,9 +7,9 @@ until it fails ``failureThreshold`` times in a row. Liveness and readiness probe
 After a liveness or startup failure, probing stops until the container is replaced.
 """
 
-from collections.abc import Mapping
+from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from typing import Final, Literal, Protocol, TypeVar
+from typing import Any, Final, Literal, Protocol, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -20,6 +20,9 @@ from kube.kubelet.containers.environment import expand_variables_in_all
 
 A = TypeVar("A", HTTPGetAction, TCPSocketAction)
 Kind = Literal["Liveness", "Readiness", "Startup"]
+type ProbeResult = tuple[bool, str]
+"""Whether a probe has succeeded, and its output."""
+type PendingProbe = Coroutine[Any, Any, ProbeResult]
 FAILURE_MESSAGES: Final[dict[Kind, str]] = {
     "Liveness": "failed liveness probe",
     "Startup": "failed startup probe",
@@ -46,8 +49,10 @@ class ProbeRunner(Protocol):
         be probed even if it has no readiness probe.
         """
 
-    async def probe(self, kind: Kind, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
-        """Runs the probe and returns whether it succeeded, and its output."""
+    def probe(
+        self, kind: Kind, container_id: str, pod_ip: str, probe: Probe
+    ) -> ProbeResult | PendingProbe | None:
+        """Returns a coroutine if the result is not known at once, and None if the container has ended."""
 
 
 class ProbeState(Struct):
@@ -78,7 +83,8 @@ class ProbeState(Struct):
 
     def schedule_next_probe(self, now: float) -> None:
         """If an attempt outlasts its period, the next one is due immediately, because a Go ticker keeps one tick."""
-        self.due += self._period * max(1, (now - self.due) // self._period)
+        period = self._period
+        self.due += period * max(1, (now - self.due) // period)
 
     def record_duration(self, seconds: float) -> None:
         if self.seconds is None:
@@ -176,9 +182,6 @@ class ContainerProbes:
     def drop_all_but_readiness_probes(self) -> None:
         """Keeps only the readiness probe, because the container is being stopped."""
         self.probers = tuple(prober for prober in self.probers if prober.kind == "Readiness")
-
-    def next_due_time(self) -> float | None:
-        return min((prober.due for prober in self.active_probers() if not prober.running), default=None)
 
 
 def resolve_probe(probe: Probe, container: Container) -> Probe:

@@ -2,10 +2,10 @@
 
 # ruff: noqa: ARG002  # the subclasses need the arguments
 
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
@@ -32,8 +32,7 @@ from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref
 from kube.kubelet.containers.linux_resources import build_linux_container_resources
-from kube.kubelet.containers.prober import ProbeState
-from kube.kubelet.host import BackgroundRunner, PodWorkerHost
+from kube.kubelet.host import PodWorkerHost
 
 if TYPE_CHECKING:
     from kube.kubelet.containers import hooks
@@ -204,18 +203,6 @@ class RuntimeHelper:
             reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
             self._record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
         return min(self._clock.monotonic() - began, grace)
-
-    async def probe(
-        self,
-        container_id: str,
-        prober: ProbeState,
-        run: Callable[[], Coroutine[Any, Any, bool]],
-        background: BackgroundRunner,
-    ) -> None:
-        """Runs a probe, either inline or in the background. The ``run`` callback performs the probe, records
-        the result and returns whether it succeeded.
-        """
-        await run()
 
     # Files
 

@@ -68,7 +68,7 @@ class PodWorker:
         self._manager = manager
         self._host = host
         self._backpressure = get_backpressure()
-        self._runtime = PodRuntime(pod, node)
+        self._runtime = PodRuntime(pod, node, host)
         self._written: PodStatus | None = None
         """The status that was last written, or is being written."""
         self._dirty = False
@@ -101,7 +101,7 @@ class PodWorker:
             is_taken_over = self.stage is PodWorkerLifecycleStage.ADMISSION and self.pod.status.start_time
             await self._backpressure.admit_pod_sync("taken over" if is_taken_over else None)
             self._dirty = False
-            self.cancel_timer()
+            self._cancel_timer()
             try:
                 with self._node.helper.measure_pod_sync_duration(self.pod):
                     await self._advance_lifecycle()
@@ -223,19 +223,17 @@ class PodWorker:
         """Write the status when the readiness of a container changes while it is being stopped."""
         runtime = self._runtime
         if self.removed or not runtime.probes.pod_needs_probing(self.pod):
+            runtime.probes.stop()
             return
         await runtime.refresh_status()
-        due = await runtime.probes.run(runtime.pod, runtime.status, self._run_in_background)
-        if due is None:  # no probed container is running, or a probe is still in flight
+        runtime.probes.update(runtime.pod, runtime.status)
+        if not runtime.probes.is_probing:
             return
         status, old = self._generate_status(terminal=False), self.pod_with_latest_status.status
         if _list_container_ready_flags(status) != _list_container_ready_flags(old):
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        # A failed attempt to stop the pod clears ``_kill`` and schedules its own retry.
-        if self._kill is not None:
-            self._schedule_sync(due - self._node.steady.now())
 
     def _effective_grace_period(self) -> float:
         if self._is_evicted:
@@ -261,6 +259,7 @@ class PodWorker:
     async def _sync_terminated_pod(self) -> None:
         """Writes the final status after all containers have exited, and deletes the pod if deletion was requested."""
         uid = self.pod.metadata.uid
+        self._runtime.probes.stop()
         self._node.release_pod_resources(uid)
         self._node.helper.on_pod_terminated(self.pod)
         self._sync_deferred_pods()
@@ -450,10 +449,14 @@ class PodWorker:
         self._node.record_warning(events.pod_reference(self.pod), reason, message)
 
     def _schedule_sync(self, seconds: float) -> None:
-        self.cancel_timer()
+        self._cancel_timer()
         self._timer = self._host.call_later(max(seconds, 0.0), self.request_sync)
 
-    def cancel_timer(self) -> None:
+    def stop_timers(self) -> None:
+        self._cancel_timer()
+        self._runtime.probes.stop()
+
+    def _cancel_timer(self) -> None:
         timer, self._timer = self._timer, None
         if timer is not None:
             timer.cancel()

@@ -1,14 +1,14 @@
 """What real containers have in common with simulated containers that run a program on the host: environment
-variables, volumes, hooks and probes.
+variables, volumes and hooks.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,8 +23,7 @@ from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.containers.environment import expand_variables_in_all, make_environment_variables
 from kube.kubelet.containers.hooks import HandlerRunner
-from kube.kubelet.containers.prober import ProbeState
-from kube.kubelet.host import BackgroundRunner, PodWorkerHost
+from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
@@ -106,23 +105,6 @@ class VolumeMountingRuntimeHelper[V: VolumeManager](RuntimeHelper, ABC):
                     reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
                     node.record_warning(reference, events.FAILED_PRE_STOP_HOOK, "PreStopHook failed")
         return node.clock.monotonic() - began
-
-    async def probe(
-        self,
-        container_id: str,  # noqa: ARG002  # a subclass needs it
-        prober: ProbeState,
-        run: Callable[[], Coroutine[Any, Any, bool]],
-        background: BackgroundRunner,
-    ) -> None:
-        """Runs the probe in the background, because real probes can be slow."""
-
-        async def run_timed_probe() -> None:
-            began = self._node.clock.monotonic()
-            if await run():
-                prober.record_duration(self._node.clock.monotonic() - began)
-
-        prober.running = True
-        background(run_timed_probe(), f"{prober.kind} probe")
 
     async def _resolve_env_command_and_mounts(
         self,

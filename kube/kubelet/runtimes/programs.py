@@ -1,10 +1,10 @@
 """The runtime helper for simulated nodes on which some containers run a real program on the host."""
 
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -25,10 +25,8 @@ from kube.kubelet.container import VolumeError, all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.containers.linux_resources import build_linux_container_resources
 from kube.kubelet.containers.network import kernel_hostname
-from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.containers.service_environment import MASTER, build_env_vars_for_service
 from kube.kubelet.containers.termination import MAX_LOG_LINES, format_log_tail, read_termination_message
-from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.programs.unsupported_event import UnsupportedFieldReporter
 from kube.kubelet.programs.volumes import HostProgramVolumeManager
@@ -212,18 +210,6 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         return HandlerRunner(
             self._runtime, partial(self._simulated.dial_pod, pod.metadata.uid), self._clock.sleep
         )
-
-    async def probe(
-        self,
-        container_id: str,
-        prober: ProbeState,
-        run: Callable[[], Coroutine[Any, Any, bool]],
-        background: BackgroundRunner,
-    ) -> None:
-        if container_id.startswith(PROGRAM_ID_PREFIX):
-            await super().probe(container_id, prober, run, background)
-        else:
-            await run()
 
     # The status
 

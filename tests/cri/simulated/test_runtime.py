@@ -197,6 +197,6 @@ async def test_a_probed_container_keeps_its_age_when_the_clock_steps_back(rig: R
     container = await rig.container(await rig.sandbox(readiness_delay="10s"))
     probes = SimulatedProbes(rig.runtime, rig.clock)
     for is_ready in (False, False, True):
-        assert (await probes.probe("Readiness", container, "", Probe()))[0] == is_ready
+        assert probes.probe("Readiness", container, "", Probe())[0] == is_ready
         rig.clock.set_now(rig.clock.now() - 3600)
         await rig.advance(6)

@@ -58,13 +58,12 @@ def test_after_a_fatal_failure_nothing_is_probed():
     probes = ContainerProbes(Container(name="a", liveness_probe=probe, readiness_probe=probe), 0.0)
     probes.active_probers()[0].record_result(success=False, now=0.0)
     assert probes.active_probers() == ()
-    assert probes.next_due_time() is None
     assert probes.probe_health.failed == "failed liveness probe"
 
 
 def test_the_first_try_is_after_the_initial_delay():
     probe = Probe(initial_delay_seconds=7, period_seconds=1)
-    assert ContainerProbes(Container(name="a", readiness_probe=probe), 100.0).next_due_time() == 107.0
+    assert ContainerProbes(Container(name="a", readiness_probe=probe), 100.0).probers[0].due == 107.0
 
 
 def test_a_command_has_the_values_of_the_pods_own_variables():

@@ -11,14 +11,13 @@ import pytest
 from msgspec.structs import replace
 
 from kube import Cluster
-from kube.api.types.core_v1 import Pod, Probe
+from kube.api.types.core_v1 import Pod
 from kube.client.event_broadcaster import SourceEventRecorder
 from kube.cri.interface import NO_STATUS, ContainerState, ContainerStatus, PodStatus
 from kube.cri.programs.processes import admission
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.cri.simulated.runtime import SimulatedRuntime
-from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper
 from tests.clock import FakeClock
 from tests.cri.programs.workloads import build_pod, idle
@@ -133,16 +132,6 @@ async def test_a_pre_stop_hook_needs_a_running_container_and_a_grace_period(
 async def test_a_lost_log_gives_no_termination_message(helper):
     pod = msgspec.convert(build_pod(terminationMessagePolicy="FallbackToLogsOnError"), Pod)
     assert helper.add_kubelet_fields_to_status(pod, PodStatus(None, (FAILED,)), ()).containers == (FAILED,)
-
-
-@pytest.mark.parametrize("succeeds", [True, False])
-async def test_only_a_successful_probe_has_its_duration_recorded(helper, succeeds):
-    prober = ProbeState("Readiness", Probe(), 0, True)
-    async with asyncio.TaskGroup() as tasks:
-        await helper.probe(
-            RUNNING.id, prober, partial(asyncio.sleep, 0, succeeds), lambda run, _: tasks.create_task(run)
-        )
-    assert (prober.seconds is not None) == succeeds
 
 
 async def test_a_pod_without_programs_gets_no_directory(tmp_path):
