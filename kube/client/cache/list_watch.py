@@ -10,7 +10,7 @@ import msgspec
 
 from kube.api.resources import Resource
 from kube.apimachinery.errors import INTERNAL_ERROR, ApiError, is_resource_version_too_old
-from kube.apimachinery.watch import AnyWatchEvent
+from kube.apimachinery.watch import BOOKMARK, AnyWatchEvent
 from kube.base.cause import CURRENT
 from kube.base.clock import Clock
 from kube.base.concurrency.tasks import TaskOwner
@@ -53,9 +53,11 @@ class _ListOrWatchAttempt:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         stream = self._stream
-        return stream.attempt is self and stream.tell(
-            ListWatchResultMessage(self, stream.apply_events, events)
-        )
+        if stream.attempt is not self:
+            return False
+        if len(events) == 1 and events[0].type == BOOKMARK and stream.reflector.has_seen(events[0]):
+            return True  # in an idle cluster, these would wake every informer once a minute
+        return stream.tell(ListWatchResultMessage(self, stream.apply_events, events))
 
     def closed(self, error: ApiError | None) -> None:
         self._stream.tell(ListWatchResultMessage(self, self._stream.handle_watch_closed, error))

@@ -124,6 +124,10 @@ class Reflector[T: HasMetadata]:
         self.indexer.advance_version(version)
         return changes
 
+    def has_seen(self, bookmark: WatchEvent[T]) -> bool:
+        """Returns whether the current watch has already delivered an event of the bookmark's version."""
+        return self._has_seen_event and bookmark.object.metadata.resource_version == self.resource_version
+
     def on_watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
         """Returns the next request after the server has rejected a watch."""
         if errors.is_too_many_requests(error) or _is_connection_lost(error):

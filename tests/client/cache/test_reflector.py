@@ -37,6 +37,16 @@ def test_the_first_list_accepts_any_version_and_the_watch_continues_from_it(refl
     assert 300 <= watch.timeout_seconds <= 600
 
 
+def test_only_a_bookmark_of_a_version_that_the_watch_has_delivered_is_redundant(reflector):
+    listed, newer = (WatchEvent("BOOKMARK", pod("", version)) for version in ("10", "15"))
+    synced(reflector)
+    assert not reflector.has_seen(listed)
+    reflector.apply_event(listed)
+    assert (reflector.has_seen(listed), reflector.has_seen(newer)) == (True, False)
+    reflector.watch(0)
+    assert not reflector.has_seen(listed)
+
+
 def test_events_and_bookmarks_move_the_version(reflector):
     synced(reflector)
     a = reflector.indexer.get("default", "a")
