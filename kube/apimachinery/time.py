@@ -279,6 +279,7 @@ def duration_nanoseconds(text: str) -> int:
     return -total if text[0] == "-" else total
 
 
+@memoize(_CACHE_SIZE)
 def duration_seconds(duration: Duration) -> float:
     return duration_nanoseconds(duration) / 1e9
 

@@ -374,8 +374,8 @@ class ApiServerInstance:
 
         def create_metrics_rest_handler(plural: str) -> object:
             rest = resource_metrics.NodeMetricsRest if plural == "nodes" else resource_metrics.PodMetricsRest
-            summaries = resource_metrics.SummaryFetcher(self._find_kubelet, lambda: self.outgoing.kubelets)
-            return rest(CachedObjectReader(self.stores["", plural]), summaries)
+            usage = resource_metrics.UsageReader(self._find_kubelet, lambda: self.outgoing.kubelets)
+            return rest(CachedObjectReader(self.stores["", plural]), usage)
 
         for resource in RESOURCE_METRICS:
             yield ResourceHandlers(

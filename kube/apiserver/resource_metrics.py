@@ -7,20 +7,22 @@ pkg/api.
 """
 
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
-from itertools import starmap
+from contextlib import suppress
+from math import floor
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
 from multidict import CIMultiDict
 
+from kube.api.helpers.pods import running_since
 from kube.api.resources.extension import POD_METRICS
 from kube.api.types import metrics_v1, metrics_v1beta1
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano
-from kube.apimachinery.time import Time, duration_from_seconds, time_from_unix_seconds, to_seconds
+from kube.apimachinery.time import Duration, Time, duration_from_seconds, time_from_unix_seconds, to_seconds
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
@@ -30,13 +32,14 @@ from kube.apiserver.storage.interface import ListOptions, ListResult, Selection,
 from kube.base.concurrency.checkpoints import checkpoint
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
+from kube.cri.stats import CpuUsage, MemoryUsage
 
 if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
-CPU_WINDOW_SECONDS: Final = 10.0
-"""The `window` reported in metrics objects, in seconds. It is fixed, because kubelets do not say over which
-period they measured CPU usage.
+_CPU_WINDOW: Final = duration_from_seconds(10)
+"""The `window` reported in metrics objects. It is fixed, because kubelets do not say over which period they
+measured CPU usage.
 """
 KUBELET_TIMEOUT_SECONDS: Final = 5.0
 """The timeout for a request to a kubelet in another process."""
@@ -82,40 +85,54 @@ class KubeletStatsSummary(Struct):
 
 
 class ResourceUsageSample(Struct, frozen=True):
-    """A resource usage sample. CPU usage was measured over the ``window`` seconds before ``time``."""
+    """A resource usage sample. CPU usage was measured over the ``window`` before ``time``."""
 
     usage: Mapping[str, Quantity]
     time: Time
-    window: float
+    window: Duration
 
+
+type _SamplesByContainer = dict[str, ResourceUsageSample | None]
 
 _DECODER: Final = msgspec.json.Decoder(KubeletStatsSummary)
 
 
-def usage_sample_from_stats(consumer: _UsageStats) -> ResourceUsageSample | None:
+def _build_sample(
+    cpu: CpuUsage | None, memory: MemoryUsage | None, since: Time | None
+) -> ResourceUsageSample | None:
     """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
     A container's first stats have a cumulative CPU time but no rate. In that case, the CPU usage is the
-    average since the container started.
+    average ``since`` the container started.
     """
-    cpu, memory = consumer.cpu, consumer.memory
     if cpu is None or memory is None or memory.working_set_bytes is None:
         return None
-    cores, window = cpu.usage_nano_cores, CPU_WINDOW_SECONDS
+    cores, window = cpu.usage_nano_cores, _CPU_WINDOW
     if cores is None:
-        age = 0.0 if consumer.start_time is None else to_seconds(cpu.time) - to_seconds(consumer.start_time)
+        age = 0.0 if since is None else floor(cpu.timestamp) - to_seconds(since)
         if cpu.usage_core_nano_seconds is None or age <= 0:
             return None
-        cores, window = int(cpu.usage_core_nano_seconds / age), age
+        cores, window = int(cpu.usage_core_nano_seconds / age), duration_from_seconds(age)
     usage = {
         "cpu": from_nano(cores),
         "memory": from_nano(memory.working_set_bytes * _BILLION, QuantityFormat.BINARY_SI),
     }
-    return ResourceUsageSample(usage, cpu.time, window)
+    return ResourceUsageSample(usage, time_from_unix_seconds(cpu.timestamp), window)
 
 
-class SummaryFetcher:
-    """Fetches stats summaries from kubelets."""
+def _read_sample(stats: _UsageStats) -> ResourceUsageSample | None:
+    cpu, memory = stats.cpu, stats.memory
+    if cpu is None or memory is None:
+        return None
+    return _build_sample(
+        CpuUsage(to_seconds(cpu.time), cpu.usage_core_nano_seconds, cpu.usage_nano_cores),
+        MemoryUsage(to_seconds(memory.time), memory.working_set_bytes),
+        stats.start_time,
+    )
+
+
+class UsageReader:
+    """Asks kubelets for the usage of their nodes and pods. What is on a node that does not respond is omitted."""
 
     def __init__(self, find_kubelet: FindKubelet, remote: "Callable[[], RemoteKubelets]") -> None:
         """``remote`` returns the client for kubelets in other processes. It is not called until such a
@@ -125,29 +142,51 @@ class SummaryFetcher:
         self._remote = remote
         self._request_slots = asyncio.Semaphore(_MAX_REMOTE_REQUESTS)
 
-    async def fetch_summaries(self, nodes: Mapping[str, Sequence[str]]) -> dict[str, KubeletStatsSummary]:
-        """Returns the summaries by node name, omitting nodes whose summary is unavailable.
-
-        ``nodes`` has the ``namespace/name`` of the pods to measure on each node, or none for the whole node.
-        """
-        found: dict[str, KubeletStatsSummary | None] = {}
+    async def measure_nodes(self, nodes: Iterable[str]) -> dict[str, ResourceUsageSample | None]:
+        summaries: dict[str, KubeletStatsSummary] = {}
         others = []
-        for name, pods in nodes.items():
+        for node in nodes:
             await checkpoint()
-            kubelet = self._find_kubelet(name)
-            if kubelet is None:
-                others.append(name)
+            if (kubelet := self._find_kubelet(node)) is None:
+                others.append(node)
                 continue
-            try:
+            with suppress(RuntimeServiceError, ApiError):
                 page = await kubelet.get_endpoint_content(
-                    _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",), "pod": pods}
+                    _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",)}
                 )
-            except RuntimeServiceError, ApiError:
+                if page is not None:
+                    summaries[node] = _DECODER.decode(page[1])
+        summaries |= await self._fetch_remote_summaries(others)
+        return {node: _read_sample(summary.node) for node, summary in summaries.items()}
+
+    async def measure_pods(self, pods: Iterable[Pod]) -> dict[tuple[str, str], _SamplesByContainer]:
+        """Returns the samples by the pod's namespace and name."""
+        pods_by_node: dict[str, set[tuple[str, str]]] = {}
+        for pod in pods:
+            if node := pod.spec.node_name:
+                pods_by_node.setdefault(node, set()).add((pod.metadata.namespace, pod.metadata.name))
+        found: dict[tuple[str, str], _SamplesByContainer] = {}
+        others = []
+        for node, names in pods_by_node.items():
+            await checkpoint()
+            if (kubelet := self._find_kubelet(node)) is None:
+                others.append(node)
                 continue
-            found[name] = None if page is None else _DECODER.decode(page[1])
-        responses = await asyncio.gather(*map(self._fetch_remote_summary, others))
-        found.update(zip(others, responses, strict=True))
-        return {name: summary for name, summary in found.items() if summary is not None}
+            with suppress(RuntimeServiceError):
+                for pod, containers in await kubelet.measure_containers(names):
+                    found[pod.metadata.namespace, pod.metadata.name] = {
+                        each.name: _build_sample(each.cpu, each.memory, running_since(pod, each.name))
+                        for each in containers
+                    }
+        for summary in (await self._fetch_remote_summaries(others)).values():
+            for stats in summary.pods:
+                samples = {each.name: _read_sample(each) for each in stats.containers}
+                found[stats.pod_ref.namespace, stats.pod_ref.name] = samples
+        return found
+
+    async def _fetch_remote_summaries(self, nodes: Sequence[str]) -> dict[str, KubeletStatsSummary]:
+        summaries = await asyncio.gather(*map(self._fetch_remote_summary, nodes))
+        return {node: each for node, each in zip(nodes, summaries, strict=True) if each is not None}
 
     async def _fetch_remote_summary(self, node: str) -> KubeletStatsSummary | None:
         request = HttpRequest("GET", f"{_STATS_SUMMARY_PATH}?only_cpu_and_memory=true", CIMultiDict())
@@ -166,9 +205,9 @@ class SummaryFetcher:
 
 
 class NodeMetricsRest:
-    def __init__(self, nodes: CachedObjectReader, reports: SummaryFetcher) -> None:
+    def __init__(self, nodes: CachedObjectReader, usage: UsageReader) -> None:
         self._nodes = nodes
-        self._reports = reports
+        self._usage = usage
 
     async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await self._collect_metrics([await self._nodes.get_or_raise_not_found("", ctx.name)], ctx)
@@ -182,27 +221,24 @@ class NodeMetricsRest:
         )
 
     async def _collect_metrics(self, nodes: Sequence[Node], ctx: RequestContext) -> Sequence[Any]:
-        reports = await self._reports.fetch_summaries({node.metadata.name: () for node in nodes})
-        found = []
-        for node in nodes:
-            summary = reports.get(node.metadata.name)
-            measurement = None if summary is None else usage_sample_from_stats(summary.node)
-            if measurement is not None:
-                found.append(
-                    _metrics_types_module_for_version(ctx).NodeMetrics(
-                        metadata=_build_metadata(node, ctx.now),
-                        timestamp=measurement.time,
-                        window=duration_from_seconds(measurement.window),
-                        usage=measurement.usage,
-                    )
-                )
-        return found
+        samples = await self._usage.measure_nodes(node.metadata.name for node in nodes)
+        types, now = _metrics_types_module_for_version(ctx), time_from_unix_seconds(ctx.now)
+        return [
+            types.NodeMetrics(
+                metadata=_build_metadata(node, now),
+                timestamp=sample.time,
+                window=sample.window,
+                usage=sample.usage,
+            )
+            for node in nodes
+            if (sample := samples.get(node.metadata.name)) is not None
+        ]
 
 
 class PodMetricsRest:
-    def __init__(self, pods: CachedObjectReader, reports: SummaryFetcher) -> None:
+    def __init__(self, pods: CachedObjectReader, usage: UsageReader) -> None:
         self._pods = pods
-        self._reports = reports
+        self._usage = usage
 
     async def get(self, ctx: RequestContext) -> ObjectResult:
         found = await self._collect_metrics(
@@ -221,23 +257,13 @@ class PodMetricsRest:
         return _to_list_result(await self._collect_metrics(_filter_by_selection(pods, selection), ctx))
 
     async def _collect_metrics(self, pods: Sequence[Pod], ctx: RequestContext) -> Sequence[Any]:
-        pods_by_node: dict[str, list[str]] = {}
-        for pod in pods:
-            if pod.spec.node_name:
-                pods_by_node.setdefault(pod.spec.node_name, []).append(
-                    f"{pod.metadata.namespace}/{pod.metadata.name}"
-                )
-        reports = await self._reports.fetch_summaries(pods_by_node)
-        known = {
-            (each.pod_ref.namespace, each.pod_ref.name): each.containers
-            for summary in reports.values()
-            for each in summary.pods
-        }
+        samples = await self._usage.measure_pods(pods)
+        types, now = _metrics_types_module_for_version(ctx), time_from_unix_seconds(ctx.now)
         return [
             metrics
             for pod in pods
-            if (containers := known.get((pod.metadata.namespace, pod.metadata.name)))
-            and (metrics := _build_pod_metrics(pod, containers, ctx)) is not None
+            if (containers := samples.get((pod.metadata.namespace, pod.metadata.name)))
+            and (metrics := _build_pod_metrics(types, _build_metadata(pod, now), containers)) is not None
         ]
 
 
@@ -249,22 +275,18 @@ def _index_by_label(pod: Pod) -> list[str]:
     return _label_index_values(pod.metadata.namespace, pod.metadata.labels.items())
 
 
-def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: RequestContext) -> Any:
+def _build_pod_metrics(types: Any, metadata: ObjectMeta, samples: _SamplesByContainer) -> Any:
     """Returns the PodMetrics object, or None if any container has no measurement."""
-    parts = {each.name: usage_sample_from_stats(each) for each in containers}
-    found = {name: part for name, part in parts.items() if part is not None}
-    if len(found) < len(parts):
-        return None
-
-    def build_container_metrics(name: str, part: ResourceUsageSample) -> Any:
-        return _metrics_types_module_for_version(ctx).ContainerMetrics(name=name, usage=part.usage)
-
-    earliest = min(found.values(), key=lambda part: part.time)
-    return _metrics_types_module_for_version(ctx).PodMetrics(
-        metadata=_build_metadata(pod, ctx.now),
-        timestamp=earliest.time,
-        window=duration_from_seconds(earliest.window),
-        containers=tuple(starmap(build_container_metrics, found.items())),
+    containers, earliest = [], None
+    for name, sample in samples.items():
+        if sample is None:
+            return None
+        containers.append(types.ContainerMetrics(name=name, usage=sample.usage))
+        if earliest is None or sample.time < earliest.time:
+            earliest = sample
+    assert earliest is not None
+    return types.PodMetrics(
+        metadata=metadata, timestamp=earliest.time, window=earliest.window, containers=tuple(containers)
     )
 
 
@@ -275,14 +297,9 @@ def _metrics_types_module_for_version(ctx: RequestContext) -> Any:
     return metrics_v1 if ctx.resource.version == "v1" else metrics_v1beta1
 
 
-def _build_metadata(measured_object: Node | Pod, now: float) -> ObjectMeta:
+def _build_metadata(measured_object: Node | Pod, now: Time) -> ObjectMeta:
     meta = measured_object.metadata
-    return ObjectMeta(
-        name=meta.name,
-        namespace=meta.namespace,
-        labels=meta.labels,
-        creation_timestamp=time_from_unix_seconds(now),
-    )
+    return ObjectMeta(name=meta.name, namespace=meta.namespace, labels=meta.labels, creation_timestamp=now)
 
 
 def _filter_by_selection(objects: Iterable[Any], selection: Selection) -> list[Any]:

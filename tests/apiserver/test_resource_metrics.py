@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec
 from kube.apimachinery.errors import ApiError, is_not_found, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.messages import HttpResponse
-from kube.apiserver.resource_metrics import SummaryFetcher, usage_sample_from_stats
+from kube.apiserver.resource_metrics import UsageReader
 from kube.kubelet.stats.usage import UsageCollector
 
 START, LATER = "2027-01-15T08:00:00Z", "2027-01-15T08:00:20Z"
@@ -18,7 +18,9 @@ START, LATER = "2027-01-15T08:00:00Z", "2027-01-15T08:00:20Z"
 
 def report(**cpu: int) -> bytes:
     usage = {"cpu": {"time": LATER, **cpu}, "memory": {"time": LATER, "workingSetBytes": 64 << 20}}
-    return json.dumps({"node": {"nodeName": "n", "startTime": START, **usage}, "pods": []}).encode()
+    containers = [{"name": "main", "startTime": START, **usage}, {"name": "new"}]
+    pods = [{"podRef": {"name": "web", "namespace": "shop"}, "containers": containers}]
+    return json.dumps({"node": {"nodeName": "n", "startTime": START, **usage}, "pods": pods}).encode()
 
 
 class Remote:
@@ -37,19 +39,22 @@ class Remote:
 @pytest.mark.parametrize(
     ("cpu", "cores", "window"),
     [
-        ({"usageNanoCores": 250_000_000, "usageCoreNanoSeconds": 10**12}, "250m", 10),
-        ({"usageCoreNanoSeconds": 10 * 10**9}, "500m", 20),
+        ({"usageNanoCores": 250_000_000, "usageCoreNanoSeconds": 10**12}, "250m", "10s"),
+        ({"usageCoreNanoSeconds": 10 * 10**9}, "500m", "20s"),
     ],
     ids=["the present use", "the average since the start"],
 )
 async def test_kubelets_of_other_processes_are_asked(cpu, cores, window):
     remote = Remote(a=HttpResponse(200, report(**cpu)), b=HttpResponse(500, b"no"), c=HttpResponse(200, b"{"))
-    found = await SummaryFetcher(lambda _: None, lambda: remote).fetch_summaries(
-        dict.fromkeys(["a", "b", "c", "gone"], ())
-    )
-    assert list(found) == ["a"]
-    measurement = usage_sample_from_stats(found["a"].node)
-    assert (measurement.usage, measurement.window) == ({"cpu": cores, "memory": "64Mi"}, window)
+    reader = UsageReader(lambda _: None, lambda: remote)
+    nodes = await reader.measure_nodes(["a", "b", "c", "gone"])
+    assert list(nodes) == ["a"]
+    assert (nodes["a"].usage, nodes["a"].window) == ({"cpu": cores, "memory": "64Mi"}, window)
+    pods = [
+        Pod(metadata=ObjectMeta(name=name, namespace="shop"), spec=PodSpec(node_name=node))
+        for name, node in (("web", "a"), ("db", "gone"))
+    ]
+    assert await reader.measure_pods(pods) == {("shop", "web"): {"main": nodes["a"], "new": None}}
 
 
 async def test_pods_and_nodes_of_a_cluster():
@@ -76,10 +81,10 @@ async def test_pods_and_nodes_of_a_cluster():
 
 async def test_a_selector_follows_changed_labels_and_measures_only_its_pods(monkeypatch):
     measured = []
-    add_rates = UsageCollector._add_cpu_rates_and_pod_totals
+    add_rates = UsageCollector._add_cpu_rates
     monkeypatch.setattr(
         UsageCollector,
-        "_add_cpu_rates_and_pod_totals",
+        "_add_cpu_rates",
         lambda *args: measured.append(args) or add_rates(*args),
     )
     async with Cluster(nodes=1, seed=1) as cluster:

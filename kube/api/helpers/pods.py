@@ -162,3 +162,11 @@ def has_ephemeral_volume(pod: v1.Pod) -> bool:
         if volume.ephemeral is not None:
             return True
     return False
+
+
+def running_since(pod: v1.Pod, container: str) -> Time | None:
+    """Returns when the container has started, or None if it is not running."""
+    for each in (*pod.status.container_statuses, *pod.status.init_container_statuses):
+        if each.name == container:
+            return None if each.state.running is None else each.state.running.started_at
+    return None

@@ -343,10 +343,12 @@ class HorizontalPodAutoscalerController:
             other
             for pod in pods
             for other in self._selector_index.find_candidates(pod.metadata.labels)
-            if other.startswith(f"{namespace}/") and self._selectors[other].matches(pod.metadata.labels)
+            if other != key
+            and other.startswith(f"{namespace}/")
+            and self._selectors[other].matches(pod.metadata.labels)
         }
-        if len(rivals) > 1:
-            names = " ".join(each for each in self._selectors if each in rivals)
+        if rivals:
+            names = " ".join(each for each in self._selectors if each == key or each in rivals)
             message = f"pods by selector {text} are controlled by multiple HPAs: [{names}]"
             self._report_selector_error(look, "AmbiguousSelector", message)
             return None

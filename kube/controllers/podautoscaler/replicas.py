@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kube.api.helpers.pods import POD_READY, is_pod_ready
 from kube.api.helpers.resources import is_pod_level_requests_set, is_restartable_init_container, pod_requests
-from kube.api.types.core_v1 import Pod
+from kube.api.types.core_v1 import Pod, PodCondition
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
 from kube.controllers.podautoscaler.metrics import (
@@ -65,10 +65,15 @@ def _is_cpu_sample_from_startup(pod: Pod, usage: PodMetricSample, now: float) ->
     condition, started = find_condition(pod.status.conditions, POD_READY), pod.status.start_time
     if condition is None or started is None:
         return True
-    changed = 0.0 if condition.last_transition_time is None else to_seconds(condition.last_transition_time)
     if to_seconds(started) + CPU_INITIALIZATION_SECONDS > now:
-        return condition.status == "False" or usage.time < changed + usage.window
-    return condition.status == "False" and to_seconds(started) + READINESS_DELAY > changed
+        return condition.status == "False" or usage.time < _get_transition_time(condition) + usage.window
+    return condition.status == "False" and to_seconds(started) + READINESS_DELAY > _get_transition_time(
+        condition
+    )
+
+
+def _get_transition_time(condition: PodCondition) -> float:
+    return 0.0 if condition.last_transition_time is None else to_seconds(condition.last_transition_time)
 
 
 def _group_pods_by_readiness(

@@ -483,17 +483,7 @@ class SimulatedRuntime:
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         if self._programs is not None:
             await self._programs.measure_usage()
-        now = self._clock.now()
-        return tuple(
-            stats.build_sandbox_stats(
-                pod.sandbox.id,
-                uid,
-                [(each.status, stats.find_usage_source(each)) for each in pod.containers],
-                now,
-            )
-            for uid, pod in self._pods.items()
-            if pod.sandbox.state is SandboxState.READY
-        )
+        return stats.measure_pods(self._pods, self._clock.now())
 
     async def port_address(self, pod_uid: str, port: int) -> tuple[str, int]:
         """Returns the host address for a pod's port. Raises RuntimeServiceError if no program serves it."""

@@ -1,11 +1,11 @@
 """The resource usage of simulated containers, as set by their annotations or measured for their processes."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, TypeAlias
 
-from kube.cri.interface import ContainerState, ContainerStatus
+from kube.cri.interface import ContainerState, ContainerStatus, SandboxState
 from kube.cri.simulated.behaviour import ContainerRunBehaviour
-from kube.cri.simulated.pod import SimulatedContainer
+from kube.cri.simulated.pod import SimulatedContainer, SimulatedPod
 from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, RuntimeContainerStats
 
 if TYPE_CHECKING:
@@ -14,7 +14,17 @@ if TYPE_CHECKING:
 UsageSource: TypeAlias = "ContainerRunBehaviour | ProcessUsage | None"
 
 
-def find_usage_source(container: SimulatedContainer) -> UsageSource:
+def measure_pods(pods: Mapping[str, SimulatedPod], now: float) -> tuple[PodSandboxStats, ...]:
+    """Returns the statistics of the pods whose sandbox is ready. The keys of ``pods`` are their UIDs."""
+    found = []
+    for uid, pod in pods.items():
+        if pod.sandbox.state is SandboxState.READY:
+            sources = [(each.status, _find_usage_source(each)) for each in pod.containers]
+            found.append(build_sandbox_stats(pod.sandbox.id, uid, sources, now))
+    return tuple(found)
+
+
+def _find_usage_source(container: SimulatedContainer) -> UsageSource:
     """A coroutine can't be measured, so it has no usage without an annotation."""
     behaviour, default = container.behaviour, container.default
     is_annotated = (
@@ -30,13 +40,12 @@ def build_sandbox_stats(
     now: float,
 ) -> PodSandboxStats:
     """Returns a pod's statistics."""
-    running = [each for each in containers if each[0].state is ContainerState.RUNNING]
-    return PodSandboxStats(
-        id=sandbox_id,
-        uid=uid,
-        process_count=len(running),
-        containers=tuple(_container_stats(status, source, now) for status, source in running),
-    )
+    running = [
+        _container_stats(status, source, now)
+        for status, source in containers
+        if status.state is ContainerState.RUNNING
+    ]
+    return PodSandboxStats(id=sandbox_id, uid=uid, process_count=len(running), containers=tuple(running))
 
 
 def _container_stats(status: ContainerStatus, source: UsageSource, now: float) -> RuntimeContainerStats:

@@ -4,7 +4,7 @@ Semantics: pkg/kubelet/server, and the checks in pkg/kubelet/kubelet_pods.go. Th
 these methods, and their errors are shown to users.
 """
 
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Container, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kube.api.helpers.pods import is_phase_terminal
@@ -22,6 +22,7 @@ from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_status import CREATING, INITIALIZING
 
 if TYPE_CHECKING:
+    from kube.cri.stats import RuntimeContainerStats
     from kube.kubelet.containers import logs
     from kube.kubelet.server import log_files
     from kube.kubelet.stats.pages import StatsHandler
@@ -102,14 +103,21 @@ class KubeletServer:
         if path.startswith("/logs/"):
             return await self._serve_log_path(path.removeprefix("/logs/"))
         if path.startswith(("/metrics", "/stats/")):
-            self._stats = self._stats or self._create_stats_handler()
-            return await self._stats.render_endpoint(path, query)
+            return await self._get_stats_handler().render_endpoint(path, query)
         return None
 
-    def _create_stats_handler(self) -> "StatsHandler":
-        from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # lazy import: few clusters serve pod statistics
+    async def measure_containers(
+        self, pods: Container[tuple[str, str]]
+    ) -> Iterable[tuple[Pod, Sequence["RuntimeContainerStats"]]]:
+        """Returns the running containers of the pods with these namespaces and names. Raises RuntimeServiceError."""
+        return await self._get_stats_handler().measure_containers(pods)
 
-        return StatsHandler(self._node, self._pods.pods, self._pods.iter_container_probers)
+    def _get_stats_handler(self) -> "StatsHandler":
+        if self._stats is None:
+            from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # lazy import: few clusters serve pod statistics
+
+            self._stats = StatsHandler(self._node, self._pods.pods, self._pods.iter_container_probers)
+        return self._stats
 
     async def _serve_log_path(self, path: str) -> tuple[str, bytes] | None:
         return None if path else log_files.render_directory_listing(())

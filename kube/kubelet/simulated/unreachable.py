@@ -1,7 +1,7 @@
 """Stands in for the kubelet of a simulated node that is powered off or partitioned."""
 
 from asyncio import StreamReader, StreamWriter
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Container, Mapping, Sequence
 from typing import NoReturn
 
 from kube.api.helpers.nodes import KUBELET_PORT
@@ -49,6 +49,9 @@ class UnreachableKubelet:
         query: Mapping[str, Sequence[str]],  # noqa: ARG002  # required by the interface
     ) -> tuple[str, bytes] | None:
         raise service_unavailable(f"error trying to reach service: {self._dial_error}")
+
+    async def measure_containers(self, pods: Container[tuple[str, str]]) -> NoReturn:  # noqa: ARG002  # required by the interface
+        raise RuntimeServiceError(self._dial_error)
 
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:  # noqa: ARG002  # required by the interface
         raise OSError(self._dial_error)

@@ -3,13 +3,13 @@
 Source of the paths: pkg/kubelet/server/server.go.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import starmap
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.cri.interface import RuntimeServiceError
+from kube.cri.stats import RuntimeContainerStats
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
@@ -17,7 +17,6 @@ from kube.kubelet.stats.kubelet_metrics import render_kubelet_metrics, render_vo
 from kube.kubelet.stats.probe_metrics import render_probe_metrics
 from kube.kubelet.stats.resource_metrics import render_resource_metrics
 from kube.kubelet.stats.summary import (
-    build_pod_stats,
     build_summary,
     reduce_to_cpu_and_memory,
     simulated_node_stats,
@@ -45,8 +44,6 @@ class StatsHandler:
     ) -> tuple[str, bytes] | None:
         """Returns the content type and body for a path, or None for an unknown path. Raises RuntimeServiceError."""
         match path.rstrip("/"):
-            case "/stats/summary" if query.get("pod"):
-                return "application/json", encode(await self._build_summary_of_pods(set(query["pod"])))
             case "/stats/summary":
                 short = list(query.get("only_cpu_and_memory", ())) == ["true"]
                 return "application/json", encode(await self._build_stats_summary(short=short))
@@ -67,6 +64,15 @@ class StatsHandler:
                     await self._pod_stats_for_pvc_metrics()
                 )
         return None
+
+    async def measure_containers(
+        self, names: Container[tuple[str, str]]
+    ) -> list[tuple[Pod, tuple[RuntimeContainerStats, ...]]]:
+        pods = [pod for pod in self._pods() if (pod.metadata.namespace, pod.metadata.name) in names]
+        try:
+            return await self._collector.collect_containers(pods)
+        except OSError as error:
+            raise RuntimeServiceError(f"Internal Error: failed to list pod stats: {error}") from error
 
     async def _collect_usage(self) -> NodeUsage:
         try:
@@ -96,17 +102,6 @@ class StatsHandler:
             return reduce_to_cpu_and_memory(found) if short else await self._add_disk_stats(found, usage)
         except (RuntimeServiceError, OSError) as error:
             raise RuntimeServiceError(f"Internal Error: failed to get imageFs stats: {error}") from error
-
-    async def _build_summary_of_pods(self, keys: set[str]) -> Summary:
-        """Measures only the pods with these ``namespace/name`` keys. Kubernetes has no such parameter. It saves
-        the built-in metrics API from measuring whole nodes for each autoscaler.
-        """
-        pods = [pod for pod in self._pods() if f"{pod.metadata.namespace}/{pod.metadata.name}" in keys]
-        try:
-            usage = await self._collector.collect_pods(pods)
-        except OSError as error:
-            raise RuntimeServiceError(f"Internal Error: failed to list pod stats: {error}") from error
-        return Summary(NodeStats(self._node.config.node_name, None), tuple(starmap(build_pod_stats, usage)))
 
     async def _get_node_stats(self) -> NodeStats:
         node = self._node

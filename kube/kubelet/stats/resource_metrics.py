@@ -7,11 +7,12 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
+from kube.api.helpers.pods import running_since
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.time import to_seconds
 from kube.base.metrics import Metrics, Sample
 from kube.cri.stats import PodSandboxStats, RuntimeContainerStats
-from kube.kubelet.stats.usage import NodeUsage, running_since
+from kube.kubelet.stats.usage import NodeUsage
 
 _POD_LABELS: Final = ("pod", "namespace")
 _CONTAINER_LABELS: Final = ("container", "pod", "namespace")

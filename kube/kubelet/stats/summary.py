@@ -9,6 +9,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from kube.api.helpers.pods import running_since
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import Quantity, value
 from kube.apimachinery.time import Time, time_from_unix_seconds
@@ -39,7 +40,7 @@ from kube.kubelet.stats.types import (
     Summary,
     SwapStats,
 )
-from kube.kubelet.stats.usage import NodeUsage, running_since
+from kube.kubelet.stats.usage import NodeUsage
 
 
 def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:

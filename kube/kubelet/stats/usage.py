@@ -12,10 +12,9 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.apimachinery.time import Time, to_seconds
+from kube.apimachinery.time import to_seconds
 from kube.cri.oci import cgroups
-from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, PsiStats, SwapUsage
-from kube.kubelet.container import find_container_status
+from kube.cri.stats import CpuUsage, MemoryUsage, PodSandboxStats, PsiStats, RuntimeContainerStats, SwapUsage
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
 from kube.kubelet.stats.declared_usage import override_measured_usage
@@ -62,25 +61,34 @@ class UsageCollector:
 
     async def collect(self, pods: Iterable[Pod]) -> NodeUsage:
         """Returns the current usage of the node and its running pods. Raises RuntimeServiceError or OSError."""
-        running = await self.collect_pods(pods)
-        return self._build_node_usage(running, self._node.clock.now())
+        running = await self._read_running_pods(pods)
+        usage = tuple((pod, self._add_cpu_rates_and_pod_totals(stats)) for pod, stats in running)
+        return self._build_node_usage(usage, self._node.clock.now())
 
-    async def collect_pods(self, pods: Iterable[Pod]) -> tuple[tuple[Pod, PodSandboxStats], ...]:
-        """Returns the usage of those ``pods`` that are running. Raises RuntimeServiceError or OSError."""
+    async def collect_containers(
+        self, pods: Iterable[Pod]
+    ) -> list[tuple[Pod, tuple[RuntimeContainerStats, ...]]]:
+        """Returns the containers' usage of those ``pods`` that are running. Raises like ``collect``."""
+        return [
+            (pod, self._add_cpu_rates(stats.containers)) for pod, stats in await self._read_running_pods(pods)
+        ]
+
+    async def _read_running_pods(self, pods: Iterable[Pod]) -> list[tuple[Pod, PodSandboxStats]]:
         node = self._node
         found = {
             each.uid: each for runtime in node.runtimes for each in await runtime.list_pod_sandbox_stats()
         }
-        self._forget_removed_containers(found.values())
-        now = node.clock.now()
+        if self._samples or self._declared:
+            self._forget_removed_containers(found.values())
         running = [(pod, found[pod.metadata.uid]) for pod in pods if pod.metadata.uid in found]
         if node.declared is not None and (of := node.declared.of) is not None:
+            now = node.clock.now()
             running = [
                 (pod, override_measured_usage(partial(of, pod, node.node), each, self._declared, now))
                 for pod, each in running
             ]
             self._declared |= {each.id: each.cpu for _, pod in running for each in pod.containers if each.cpu}
-        return tuple((pod, self._add_cpu_rates_and_pod_totals(stats)) for pod, stats in running)
+        return running
 
     def _forget_removed_containers(self, pods: Collection[PodSandboxStats]) -> None:
         ids = {"", *[pod.id for pod in pods], *[each.id for pod in pods for each in pod.containers]}
@@ -109,16 +117,25 @@ class UsageCollector:
 
     def _add_cpu_rates_and_pod_totals(self, stats: PodSandboxStats) -> PodSandboxStats:
         """Adds CPU rates, and pod totals if the runtime measured only the containers."""
-        containers = [
-            replace(each, cpu=self._add_cpu_rate(each.id, each.cpu)) if each.cpu else each
-            for each in stats.containers
-        ]
+        containers = self._add_cpu_rates(stats.containers)
         cpu = stats.cpu or sum_usage([each.cpu for each in stats.containers])
         return replace(
             stats,
-            containers=tuple(containers),
+            containers=containers,
             cpu=self._add_cpu_rate(stats.id, cpu) if cpu else None,
             memory=stats.memory or sum_usage([each.memory for each in containers]),
+        )
+
+    def _add_cpu_rates(
+        self, containers: Iterable[RuntimeContainerStats]
+    ) -> tuple[RuntimeContainerStats, ...]:
+        return tuple(
+            [
+                replace(each, cpu=self._add_cpu_rate(each.id, each.cpu))
+                if each.cpu and each.cpu.usage_nano_cores is None
+                else each
+                for each in containers
+            ]
         )
 
     def _add_cpu_rate(self, key: str, usage: CpuUsage) -> CpuUsage:
@@ -154,9 +171,3 @@ def sum_usage[U: (CpuUsage, MemoryUsage)](parts: Iterable[U | None]) -> U | None
         values = [value for each in found if (value := getattr(each, name)) is not None]
         sums[name] = sum(values) if values else None
     return replace(found[0], **{**sums, "timestamp": max(each.timestamp for each in found)})
-
-
-def running_since(pod: Pod, container: str) -> Time | None:
-    status = pod.status
-    found = find_container_status((*status.container_statuses, *status.init_container_statuses), container)
-    return None if found is None or found.state.running is None else found.state.running.started_at

@@ -1,11 +1,12 @@
 """The API server's interface to kubelets (upstream: pkg/kubelet/client)."""
 
 from asyncio import StreamReader, StreamWriter
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from typing import Protocol
 
-from kube.api.types.core_v1 import PodLogOptions
+from kube.api.types.core_v1 import Pod, PodLogOptions
 from kube.apiserver.http.messages import HttpResponse, text_response
+from kube.cri.stats import RuntimeContainerStats
 from kube.cri.streaming import Run
 
 Connect = Callable[[int], Awaitable[tuple[StreamReader, StreamWriter]]]
@@ -32,6 +33,11 @@ class KubeletStreamingAPI(Protocol):
         """Returns the content type and body of a kubelet HTTP endpoint, or None if it does not exist. Raises
         RuntimeServiceError.
         """
+
+    async def measure_containers(
+        self, pods: Container[tuple[str, str]]
+    ) -> Iterable[tuple[Pod, Sequence[RuntimeContainerStats]]]:
+        """Returns the running containers of the pods with these namespaces and names. Raises RuntimeServiceError."""
 
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:
         """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
