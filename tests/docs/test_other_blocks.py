@@ -77,7 +77,7 @@ NOT_RUN = {
     "needs a public registry": ["real-nodes: traefik", "tracing: docker run"],
     "needs a program that CI lacks": [
         *("compatibility: e2e.test", "custom-resources: datamodel-codegen", "install: actions/checkout"),
-        *("kind: --kind-bin", "node-autoscaler: KWOK_PROVIDER_MODE", "virtual-time: psutil"),
+        *("kind: --kind-bin", "node-autoscaler: KWOK_PROVIDER_MODE"),
     ],
     "installs the package under test": ["install: -m venv", "platforms: pip install"],
     "measures for a minute, and needs an idle machine": [
