@@ -317,10 +317,16 @@ async def _redact_findings(
     client: TypedClient, pod: Pod, found: tuple[WhyFinding, ...]
 ) -> tuple[WhyFinding, ...]:
     """Redacts the values of the pod's Secrets, because findings quote the output of containers and probes."""
-    secrets = []
+    secrets, unread = [], []
     for name in sorted(set(filter(None, pod_secret_names(pod)))) if found else ():
-        with suppress(ApiError):  # the user may be allowed to read logs but not Secrets
+        try:
             secrets.append(await client.get(Secret, name, namespace=pod.metadata.namespace))
+        except ApiError as error:  # the user may be allowed to read logs but not Secrets
+            if not is_not_found(error):
+                unread.append(name)
+    if unread:
+        note = f"(The log is left out, because the Secret {unread[0]} can't be read and masked. Use kubectl logs.)"
+        found = tuple(replace(each, lines=(note,)) if each.lines else each for each in found)
     hide = partial(redact, secrets=collect_strings_to_redact(secrets))
     return tuple(replace(each, text=hide(each.text), lines=tuple(map(hide, each.lines))) for each in found)
 

@@ -65,6 +65,23 @@ async def test_a_crash_is_explained_with_its_log_and_without_secrets(
     assert any("exit code 3" in text and "| denied *** ***" in text for text in texts)
 
 
+async def test_a_log_is_left_out_if_the_pods_secret_cannot_be_read(kube_cluster: Cluster) -> None:
+    client = kube_cluster.client
+    await client.apply(
+        [manifest("Secret", name, stringData={"word": f"{name}-22"}) for name in ("open", "shut")]
+    )
+    for name in ("open", "shut"):
+        workload = deployment(name, f"echo denied {name}-22; exit 3")
+        workload["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"secretRef": {"name": name}}]
+        await client.apply(workload)
+        await client.wait_for("pods", "CrashLoopBackOff", label_selector=f"app={name}")
+    with kube_cluster.faults.fail(resource="secrets", name="shut", user="kubernetes-admin", status=403):
+        masked, omitted = [await client.why(f"deployment/{name}") for name in ("open", "shut")]
+    assert "denied ***" in masked
+    assert "shut-22" not in omitted
+    assert "the Secret shut can't be read" in omitted
+
+
 @pytest.mark.parametrize(("script", "is_ignored"), [("echo boom >&2; exit 1", True), ("sleep 999", False)])
 async def test_a_failed_wait_says_that_a_simulated_command_was_not_run(
     kube_cluster: Cluster, script: str, is_ignored: bool
