@@ -102,7 +102,8 @@ class CopyingTransport:
 
     def __init__(self, inner: Transport, backpressure: Backpressure | None = None) -> None:
         self._backpressure = backpressure or Backpressure()
-        self._inner = inner
+        self.inner = inner
+        """The transport that shares the cluster's objects."""
         self._is_closed = False
 
     async def call(self, request: ApiRequest) -> Any:
@@ -119,7 +120,7 @@ class CopyingTransport:
         outer = BACKPRESSURE.get()
         BACKPRESSURE.set(self._backpressure)  # the server handles the request in this task
         try:
-            response = await self._inner.call(request)
+            response = await self.inner.call(request)
         except ApiError as error:
             if self._is_closed and error.code == 503:
                 raise ClientClosedError from error
@@ -139,11 +140,11 @@ class CopyingTransport:
         await asyncio.sleep(0)
         if self._is_closed:
             raise ClientClosedError
-        return await self._inner.watch(request, _DeepCopyingWatchSink(sink))
+        return await self.inner.watch(request, _DeepCopyingWatchSink(sink))
 
     async def aclose(self) -> None:
         self._is_closed = True
-        await self._inner.aclose()
+        await self.inner.aclose()
 
 
 class _DeepCopyingWatchSink:

@@ -20,6 +20,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request, is_not_found
 from kube.apimachinery.time import to_seconds
 from kube.base.clock import SystemClock
+from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ProgramKind
 from kube.cri.simulated.behaviour import COROUTINE_ID_PREFIX, PROGRAM_ID_PREFIX
@@ -121,6 +122,8 @@ async def why(
     """
     now = SystemClock().now() if now is None else now
     namespace = namespace or client.namespace
+    if isinstance(client.transport, CopyingTransport):  # nothing here changes an object, or returns one
+        client = TypedClient(client.transport.inner, resources=client.resources)
     resource, name = await _resolve_name(client, name, namespace)
     found: WorkloadAnswer | None = None
     if resource.kind == "Pod":

@@ -9,6 +9,7 @@ import pytest
 from kube import Client, Cluster, to_yaml, write_kubeconfig
 from kube.api.types.core_v1 import Event, Pod
 from kube.why.report import HEIGHT, WIDTH, describe_unready_objects
+from tests.work import record_calls
 
 DEFINITION = Path(__file__).parents[1] / "testing/shop/definition.yaml"
 
@@ -94,6 +95,16 @@ async def test_a_failed_wait_says_that_a_simulated_command_was_not_run(
         with pytest.raises(TimeoutError) as raised:
             await client.wait_for(target, "CrashLoopBackOff", label_selector=selector, timeout=0.2)
         assert ("is simulated, and the command of main was not run. Use" in str(raised.value)) == is_ignored
+
+
+async def test_an_explanation_copies_no_pods(kube_cluster: Cluster) -> None:
+    workload = deployment("web", "sleep 999")
+    workload["spec"]["replicas"] = 30
+    await kube_cluster.client.apply(workload)
+    await kube_cluster.client.wait_for("deployment/web")
+    with record_calls() as calls:
+        assert "30" in await kube_cluster.client.why("deployment/web")
+    assert calls.count("deep_copy") < 5
 
 
 async def test_a_missing_object_is_named_with_its_namesakes(kube_cluster: Cluster) -> None:
