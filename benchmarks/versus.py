@@ -58,8 +58,8 @@ def add_options(parser: Parser) -> None:
     parser.option(
         "--rows",
         list(PHASES),
-        "what to measure; the row protocols compares HTTP/2 with HTTP/1.1",
-        choices=(*PHASES, "protocols"),
+        "what to measure; protocols compares HTTP/2 with HTTP/1.1, and reactions has quotas, Services and OpenAPI",
+        choices=(*PHASES, "protocols", "reactions"),
         metavar="ROW",
     )
     parser.option("--watchers", 1000, "number of watchers")

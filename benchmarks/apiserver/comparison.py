@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from benchmarks.apiserver import custom
+from benchmarks.apiserver import custom, reactions
 from benchmarks.apiserver.protocols import compare_protocols
 from benchmarks.apiserver.recording import Watcher, Watchers, whole_list
 from benchmarks.apiserver.target import Target
@@ -26,6 +26,7 @@ LISTS = 5
 _IDLE_SHARE = 0.15
 """A fraction of one core."""
 _IDLE_SECONDS = 0.5
+_BASELINE_SECONDS = 1.0
 _PODS_PER_NODE = 10
 
 
@@ -93,6 +94,8 @@ def load(target: Target, kubeconfig: Path, options: Namespace) -> Iterator[Measu
         yield from _pods(target, kubeconfig, options)
     if "protobuf" in options.rows:
         yield from _protobuf(_in_new_namespace(target, "protobuf"), max(1, options.pods // 7))
+    if "reactions" in options.rows:  # before "cached", which would build the OpenAPI documents
+        yield from _reactions(target, max(1, options.pods * 2 // 7))
     if "cached" in options.rows:
         yield from _cached_reads(_in_new_namespace(target, "cached"), max(1, options.pods * 2 // 7))
     if "custom" in options.rows:
@@ -180,10 +183,8 @@ def _protobuf(target: Target, count: int) -> Iterator[Measured]:
 
 def _cached_reads(target: Target, count: int) -> Iterator[Measured]:
     """Repeated reads that both sides answer from memory. With resourceVersion=0, that holds on any etcd."""
-    endpoint, pods = target.endpoint, [target.pod(f"pod-{number}") for number in range(count)]
-    for number, pod in enumerate(pods):
-        pod["metadata"]["labels"]["group"] = str(number // 10)
-    target.send([endpoint.request("POST", target.pods, pod) for pod in pods], 16)
+    endpoint = target.endpoint
+    reactions.create_grouped_pods(target, count)
     cached = f"{target.pods}?resourceVersion=0"
     reads = {}
     for work, selector, matching in (("a label", "group%3D0", 10), ("a set of values", "group+in+(0,1)", 20)):
@@ -202,6 +203,36 @@ def _cached_reads(target: Target, count: int) -> Iterator[Measured]:
     for work, requests in reads.items():
         target.send(list(dict.fromkeys(requests)), 1)
         yield _send(target, f"cached: {work}", requests, 1)
+
+
+def _reactions(target: Target, pods: int) -> Iterator[Measured]:
+    yield _react(target, reactions.read_openapi(target, "at first"))
+    reactions.add_custom_resource(target)
+    yield _react(target, reactions.read_openapi(target, "after a new CRD"))
+    grouped = _in_new_namespace(target, "quota")
+    reactions.create_grouped_pods(grouped, pods)
+    yield _react(target, reactions.open_watches(grouped, pods))
+    yield _react(target, reactions.delete_pods_under_quota(grouped, pods))
+    selected = _in_new_namespace(target, "services")
+    yield _react(target, reactions.create_services(selected, max(1, pods // 4)))
+    reactions.remove_service_pods(selected)
+
+
+def _react(target: Target, reaction: reactions.Reaction) -> Measured:
+    """Measures the servers' processor time until they are idle again, less what they use while idle."""
+    if not target.pids:
+        raise BenchmarkError("the row reactions needs the servers' processor time, which only Linux reports")
+    wait_until_idle(target)
+    before = _used(target)
+    time.sleep(_BASELINE_SECONDS)
+    began, start = time.monotonic(), _used(target)
+    reaction.run()
+    wait_until_idle(target)
+    used = _used(target) - start
+    idle = (start - before) / _BASELINE_SECONDS * (time.monotonic() - began)
+    if not reaction.is_done():
+        raise BenchmarkError(f"the servers were idle before they had finished: {reaction.work}")
+    return Measured(f"processor time: {reaction.work}", max(used - idle, 0) * 1e3 / reaction.count, "ms")
 
 
 def _custom_resources(target: Target, count: int) -> Iterator[Measured]:
