@@ -8,7 +8,6 @@ The ``hpack`` library supplies only the static table and the Huffman code. Its o
 slower than this one.
 """
 
-from collections import deque
 from collections.abc import Iterable
 from typing import Final, TypeAlias
 
@@ -28,6 +27,10 @@ TABLE_SIZE: Final = 4096
 never changes.
 """
 ENTRY_OVERHEAD: Final = 32
+_STATIC_ENTRIES: Final = tuple(
+    ((name, value), len(name) + len(value) + ENTRY_OVERHEAD) for name, value in ((b"", b""), *STATIC_TABLE)
+)
+_FIRST_DYNAMIC_INDEX: Final = len(_STATIC_ENTRIES)
 _DECODED_BLOCK_CACHE_SIZE: Final = 256
 """The number of decoded header blocks to cache."""
 _MAX_CACHED_BLOCK_BYTES: Final = 2048
@@ -86,7 +89,8 @@ class Decoder:
 
     def __init__(self, max_list: int) -> None:
         self._max_list = max_list
-        self._dynamic: deque[Header] = deque()
+        self._table = list(_STATIC_ENTRIES)
+        """The fields of the static and then of the dynamic table, with their sizes. The index 0 is not used."""
         self._size = 0
         self._max_size = TABLE_SIZE
         self._memo: LruCache[bytes, Headers] = LruCache(_DECODED_BLOCK_CACHE_SIZE)
@@ -99,72 +103,80 @@ class Decoder:
             return known
         headers, changed = self._decode_header_block(block)
         if changed:
-            self._memo.clear()
+            if self._memo:
+                self._memo.clear()
         elif len(block) <= _MAX_CACHED_BLOCK_BYTES:
             self._memo[block] = headers
         return headers
 
     def _decode_header_block(self, block: bytes) -> tuple[Headers, bool]:
         headers: list[Header] = []
-        position, size, changed = 0, 0, False
-        while position < len(block):
+        table, end = self._table, len(block)
+        position, room, changed = 0, self._max_list, False
+        while position < end:
             first = block[position]
-            if first & 0x80:
-                index, position = _decode_integer(block, position, 7)
-                header = self._lookup_entry(index)
-            elif first & 0xE0 == 0x20:
+            position += 1
+            index, limit = _FIRST_BYTES[first]
+            if index == limit:
+                index, position = _decode_long_integer(block, position, limit)
+            if 0x20 <= first < 0x40:
                 if headers:
                     raise HpackError("the table's size changes after a field")
-                limit, position = _decode_integer(block, position, 5)
-                if limit > TABLE_SIZE:
-                    raise HpackError(f"a table of {limit} bytes exceeds SETTINGS_HEADER_TABLE_SIZE")
-                self._max_size = limit
-                self._evict_from_dynamic_table()
+                self._resize_dynamic_table(index)
                 changed = True
                 continue
-            else:
-                indexed = first & 0x40
-                index, position = _decode_integer(block, position, 6 if indexed else 4)
-                name, position = (
-                    _decode_string(block, position) if not index else (self._lookup_entry(index)[0], position)
-                )
+            try:
+                header, size = table[index]
+            except IndexError:
+                raise HpackError(f"there is no field with the index {index}") from None
+            if first <= 0x80:
+                if index:
+                    name = header[0]
+                elif first < 0x80:
+                    name, position = _decode_string(block, position)
+                else:
+                    raise HpackError("there is no field with the index 0")
                 value, position = _decode_string(block, position)
                 header = (name, value)
-                if indexed:
-                    self._add_to_dynamic_table(header)
+                size = len(name) + len(value) + ENTRY_OVERHEAD
+                if first >= 0x40:
+                    table.insert(_FIRST_DYNAMIC_INDEX, (header, size))
+                    self._size += size
+                    self._evict_from_dynamic_table()
                     changed = True
-            size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
-            if size > self._max_list:
+            room -= size
+            if room < 0:
                 raise HeaderListTooLargeError(f"the headers exceed {self._max_list} bytes")
             headers.append(header)
         return tuple(headers), changed
 
-    def _lookup_entry(self, index: int) -> Header:
-        if 0 < index <= len(STATIC_TABLE):
-            return STATIC_TABLE[index - 1]
-        dynamic = index - len(STATIC_TABLE) - 1
-        if index and dynamic < len(self._dynamic):
-            return self._dynamic[dynamic]
-        raise HpackError(f"there is no field with the index {index}")
-
-    def _add_to_dynamic_table(self, header: Header) -> None:
-        self._dynamic.appendleft(header)
-        self._size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
+    def _resize_dynamic_table(self, size: int) -> None:
+        if size > TABLE_SIZE:
+            raise HpackError(f"a table of {size} bytes exceeds SETTINGS_HEADER_TABLE_SIZE")
+        self._max_size = size
         self._evict_from_dynamic_table()
 
     def _evict_from_dynamic_table(self) -> None:
         while self._size > self._max_size:
-            name, value = self._dynamic.pop()
-            self._size -= len(name) + len(value) + ENTRY_OVERHEAD
+            _, size = self._table.pop()
+            self._size -= size
 
 
-def _decode_integer(block: bytes, position: int, prefix_bits: int) -> tuple[int, int]:
-    """Decodes an integer and returns it with the position that follows it."""
-    limit = (1 << prefix_bits) - 1
-    value = block[position] & limit
-    position += 1
-    if value < limit:
-        return value, position
+def _split_first_byte(first: int) -> tuple[int, int]:
+    """Returns the integer in the first byte of a field, and the value at which it continues in the next bytes.
+
+    The highest bit that is set says what follows (RFC 7541, section 6): 0x80 a field from the table, 0x40 a field to
+    add to the table, 0x20 the table's new size, and anything lower a field that is not added.
+    """
+    limit = (1 << max(first.bit_length() - 1, 4)) - 1
+    return first & limit, limit
+
+
+_FIRST_BYTES: Final = tuple(map(_split_first_byte, range(256)))
+
+
+def _decode_long_integer(block: bytes, position: int, value: int) -> tuple[int, int]:
+    """Adds the further bytes of an integer to the ``value`` of its first. Also returns the position after them."""
     for shift in range(0, 35, 7):
         if position >= len(block):
             raise HpackError("the header block ends within an integer")
@@ -179,41 +191,51 @@ def _decode_integer(block: bytes, position: int, prefix_bits: int) -> tuple[int,
 def _decode_string(block: bytes, position: int) -> tuple[bytes, int]:
     if position >= len(block):
         raise HpackError("the header block ends before a string")
-    compressed = block[position] & 0x80
-    length, position = _decode_integer(block, position, 7)
+    first = block[position]
+    position += 1
+    length = first & 0x7F
+    if length == 0x7F:
+        length, position = _decode_long_integer(block, position, length)
     end = position + length
     if end > len(block):
         raise HpackError("the header block ends within a string")
     data = block[position:end]
-    return _decode_huffman(data) if compressed else data, end
+    return _decode_huffman(data) if first >= 0x80 else data, end
 
 
-class _HuffmanSteps(dict[int, tuple[int, bytes, int]]):
-    """Maps 256 times a state plus a byte to the same for the next state, the symbols, and whether a string may end there.
+class _HuffmanState(dict[int, tuple["_HuffmanState", str]]):
+    """Maps a byte to the next state and the decoded symbols, which are faster to join as text than as bytes.
 
     The library steps by half bytes, which takes a tenth of the time of a GET for a path that is new to the connection.
     """
 
-    def __missing__(self, key: int) -> tuple[int, bytes, int]:
-        state, symbols = key >> 8, b""
-        for half in divmod(key & 0xFF, 16):
-            state, flags, symbol = HUFFMAN_TABLE[16 * state + half]
+    __slots__ = ("number",)
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+
+    def __missing__(self, byte: int) -> tuple["_HuffmanState", str]:
+        number, symbols = self.number, ""
+        for half in divmod(byte, 16):
+            number, flags, symbol = HUFFMAN_TABLE[16 * number + half]
             if flags & HUFFMAN_FAIL:
                 raise HpackError("Invalid Huffman string")
             if flags & HUFFMAN_EMIT_SYMBOL:
-                symbols += bytes((symbol,))
-        step = self[key] = state << 8, symbols, flags & HUFFMAN_COMPLETE
+                symbols += chr(symbol)
+        step = self[byte] = _HUFFMAN_STATES[number], symbols
         return step
 
 
-_HUFFMAN_STEPS: Final = _HuffmanSteps()
+_HUFFMAN_STATES: Final = tuple(map(_HuffmanState, range(len(HUFFMAN_TABLE) // 16)))
+_HUFFMAN_ENDS: Final = frozenset(number for number, flags, _ in HUFFMAN_TABLE if flags & HUFFMAN_COMPLETE)
+"""The numbers of the states in which a string may end."""
 
 
 def _decode_huffman(data: bytes) -> bytes:
-    state, may_end, decoded = 0, 1, bytearray()
+    state, decoded = _HUFFMAN_STATES[0], []
     for byte in data:
-        state, symbols, may_end = _HUFFMAN_STEPS[state + byte]
-        decoded += symbols
-    if not may_end:
+        state, symbols = state[byte]
+        decoded.append(symbols)
+    if state.number not in _HUFFMAN_ENDS:
         raise HpackError("Incomplete Huffman string")
-    return bytes(decoded)
+    return "".join(decoded).encode("latin-1")

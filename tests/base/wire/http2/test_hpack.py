@@ -61,7 +61,10 @@ def test_a_remembered_block_is_forgotten_when_the_table_changes() -> None:
     "block",
     [
         pytest.param(b"\x80", id="index 0"),
+        pytest.param(b"\x80\x01a\x01b", id="index 0 before two strings"),
         pytest.param(b"\xbe", id="an index beyond the table"),
+        pytest.param(b"\x7e\x01a", id="a name beyond the table"),
+        pytest.param(b"\x20\x40\x01a\x01b\xbe", id="a field that did not fit in the table"),
         pytest.param(b"\xff\xff\xff\xff\xff\xff\x7f", id="an integer that is too long"),
         pytest.param(b"\xff", id="an integer that ends early"),
         pytest.param(b"\x00\x05ab", id="a string that ends early"),
@@ -86,6 +89,14 @@ def test_headers_that_grow_in_decoding_are_bounded() -> None:
         decoder.decode(b"\xbe" * 100)
 
 
+def test_the_limit_counts_the_overhead_of_each_field() -> None:
+    block = b"\x82\x40\x01a\x01b\xbe"
+    size = len(b":methodGETabab") + 3 * hpack.ENTRY_OVERHEAD
+    assert len(hpack.Decoder(size).decode(block)) == 3
+    with pytest.raises(hpack.HeaderListTooLargeError):
+        hpack.Decoder(size - 1).decode(block)
+
+
 @given(st.binary(max_size=60))
 def test_garbage_is_refused_or_decoded_but_nothing_else(block: bytes) -> None:
     decoder = hpack.Decoder(2_000)
@@ -95,6 +106,7 @@ def test_garbage_is_refused_or_decoded_but_nothing_else(block: bytes) -> None:
         return
 
 
-def test_a_long_huffman_string_is_decoded() -> None:
-    fields = ((b"x-a", b"0" * 64_000),)
+@pytest.mark.parametrize("value", [b"", b"0" * 64_000, bytes(range(256))], ids=["empty", "long", "all bytes"])
+def test_a_huffman_string_is_decoded(value: bytes) -> None:
+    fields = ((b"x-a", value),)
     assert hpack.Decoder(1 << 20).decode(hpack_package.Encoder().encode(fields, huffman=True)) == fields
