@@ -30,7 +30,10 @@ from tests.store.waiting import until
 ADMIN = [("authorization", "Bearer admin"), ("user-agent", "operator/1")]
 MAPS = "/api/v1/namespaces/default/configmaps"
 GO_WINDOW = 4 << 20
-REQUEST = [(b":method", b"GET"), (b":path", b"/"), (b":scheme", b"https")]
+METHOD = (b":method", b"GET")
+PATH = (b":path", b"/")
+SCHEME = (b":scheme", b"https")
+REQUEST = [METHOD, PATH, SCHEME]
 
 
 @asynccontextmanager
@@ -356,11 +359,40 @@ async def test_an_idle_connection_gets_goaway(monkeypatch):
 )
 def test_no_accepted_field_can_add_a_line_to_a_proxied_request(fields):
     try:
-        head = decode_request_head((*REQUEST, *fields))
+        _, head = decode_request_head((*REQUEST, *fields))
     except ValueError:
         return
-    assert not set("\r\n\0") & set("".join(name + value for name, value in head.headers))
-    assert all(name and ":" not in name for name, _ in head.headers)
+    assert not set("\r\n\0") & set("".join(name + value for name, value in head.headers.items()))
+    assert all(name and ":" not in name for name in head.headers)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        pytest.param([METHOD, SCHEME], id="no path"),
+        pytest.param([METHOD, PATH], id="no scheme"),
+        pytest.param([PATH, SCHEME], id="no method"),
+        pytest.param([*REQUEST, PATH], id="two paths"),
+        pytest.param([METHOD, SCHEME, (b"a", b"b"), PATH], id="a path after a header"),
+        *(
+            pytest.param([METHOD, (b":path", path), SCHEME], id=f"the path {path!r}")
+            for path in (b"", b"a", b"/\0", b"/a\n", b"/a b", b"/\x7f")
+        ),
+    ],
+)
+def test_invalid_pseudo_headers_are_refused_after_valid_ones(fields):
+    decode_request_head(tuple(REQUEST))
+    with pytest.raises(ValueError, match=r"missing|invalid"):
+        decode_request_head(tuple(fields))
+
+
+async def test_a_request_does_not_see_what_a_handler_did_to_the_headers_of_another():
+    async def take_header(request):
+        return HttpResponse(200, f"{request.path} {request.headers.pop('A', '')}".encode())
+
+    async with serve(take_header) as (client, _):
+        assert await client.send("GET", "/one", [("a", "b")]).read() == (200, b"/one b")
+        assert await client.send("GET", "/two", [("a", "b")]).read() == (200, b"/two b")
 
 
 @pytest.mark.parametrize(
