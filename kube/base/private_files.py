@@ -13,6 +13,13 @@ from kube.base.durable_files import replace_durably
 
 _SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108  # only a private directory is created there
 _LEAST_FREE_BYTES: Final = 1 << 20
+SECRET_PATHS: Final[set[Path]] = set()
+"""The kubeconfigs and data directories of this process. No cluster's containers may see them among the host's files."""
+
+
+def mark_secret(path: Path | str) -> None:
+    """Hides a path, which need not exist yet, from the containers that are created from now on."""
+    SECRET_PATHS.add(Path(path).expanduser().absolute())
 
 
 def is_disk_full_error(error: BaseException | None) -> bool:

@@ -27,6 +27,7 @@ from kube.apiserver.authentication.interface import (
 from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
 from kube.base.logging import USER, get_logger
+from kube.base.private_files import mark_secret
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
@@ -443,6 +444,8 @@ class ClusterNodes:
             from kube.dns.service import dns_service_ip  # noqa: PLC0415  # lazy import: most clusters are simulated
 
             config, system = self._config, self._system
+            if config.data_dir is not None:
+                mark_secret(config.data_dir)
             # With a new number at each start, the stored Nodes would look like those of another host, and get a tunnel.
             number = (
                 0

@@ -7,7 +7,7 @@ from tempfile import gettempdir, mkdtemp
 from typing import Final
 
 from kube.base.durable_files import make_durable_directory
-from kube.base.private_files import ensure_private_directory
+from kube.base.private_files import ensure_private_directory, mark_secret
 from kube.base.process.pids import has_process_exited, unique_process_id
 from kube.cri.machine import INIT_SOCKET_NAME, remove_leftover_node_cgroups
 
@@ -35,6 +35,7 @@ class NodeDirectoryRoot:
             ensure_private_directory(root)  # a cleanup of temporary files may have removed it
         else:
             make_durable_directory(root)
+            mark_secret(root)
         return ensure_private_directory(root / node)
 
     def list_temporary_dirs(self) -> list[Path]:

@@ -21,6 +21,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.server import ListenError
 from kube.base.clock import Clock
+from kube.base.private_files import mark_secret
 from kube.cli.components.simulated_node import StandaloneSimulatedNode
 from kube.cli.errors import CommandError, warn
 from kube.client.event_broadcaster import EventBroadcaster
@@ -194,6 +195,7 @@ def lock_node_directory(path: Path, name: str, stack: AsyncExitStack) -> Path:
     except OSError as error:
         raise CommandError(f"cannot write {path}: {error.strerror}; name a --data-dir") from None
     stack.callback(disk.close)
+    mark_secret(path)
     return path / "machine"
 
 

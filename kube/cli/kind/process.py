@@ -1,6 +1,7 @@
 """The background process of ``kind create cluster``.
 
-Its arguments are the cluster's name, the options as JSON, the name of the configuration file, and the path of a copy of it.
+Its arguments are the cluster's name, the value of ``--kubeconfig``, the options as JSON, the name of the configuration
+file, and the path of a copy of it.
 """
 
 import gc
@@ -17,6 +18,7 @@ import msgspec
 
 from kube.apimachinery.config_files import ConfigFileError
 from kube.base import logging
+from kube.base.private_files import mark_secret
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import image_directory
 from kube.cli.kind.clusters import AUDIT_LOG, PREFIX
@@ -82,7 +84,9 @@ def main() -> None:
     gc.disable()  # garbage collection would slow down startup
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     try:
-        settings = _build_settings(*sys.argv[2:])
+        if sys.argv[2]:
+            mark_secret(sys.argv[2])
+        settings = _build_settings(*sys.argv[3:])
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
         (named.directory / AUDIT_LOG).unlink(missing_ok=True)  # left by an earlier cluster with this name

@@ -185,9 +185,8 @@ def create_cluster(
     options = json.dumps(chosen | {"name": name, "image": image})
     with TemporaryDirectory() as folder:
         (copy := Path(folder, "kind.yaml")).write_bytes(data)
-        facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", name, options, source, str(copy)])[
-            1
-        ]
+        arguments = (name, path, options, source, str(copy))
+        facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", *arguments])[1]
     _print_stderr(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
     _print_stderr(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
     for of_node, port in facts["published"].items():

@@ -16,7 +16,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
-from kube.base.private_files import is_disk_full_error
+from kube.base.private_files import is_disk_full_error, mark_secret
 from kube.cli.dashboard import SIGNAL_KEY
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
@@ -52,6 +52,7 @@ async def run_cluster_until_stopped(
     """Runs ``Cluster(**settings)`` and writes its kubeconfig to ``path``. Raises CommandError."""
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
+    mark_secret(path)  # pods may start before it is written
     kubectl = format_kubectl(path)
     running, page = await _start_cluster(settings, stopped, kubectl), None
     if running is None:

@@ -9,7 +9,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from kube.base.durable_files import make_durable_directory, sync_to_disk
-from kube.base.private_files import is_disk_full_error, overwrite_owner_only_file, write_owner_only_file
+from kube.base.private_files import (
+    is_disk_full_error,
+    mark_secret,
+    overwrite_owner_only_file,
+    write_owner_only_file,
+)
 from kube.client.errors import KubeconfigError
 
 _NEEDS_QUOTES_PATTERN: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
@@ -40,6 +45,7 @@ def write_yaml(path: Path, tree: Mapping[str, Any], *, in_place_if_full: bool = 
 
 def write_text(path: Path, text: str, *, in_place_if_full: bool = False) -> None:
     """Writes the file atomically, readable only by its owner. Raises KubeconfigError."""
+    mark_secret(path)
     try:
         make_durable_directory(path.resolve().parent)
         try:

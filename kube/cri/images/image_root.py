@@ -67,6 +67,8 @@ class ImageRoot(msgspec.Struct, frozen=True):
     """The image name shown in a container's status. This is a tag if the image has one."""
     digest: str = ""
     """``REPOSITORY@DIGEST`` with the manifest digest, or the image ID if the image did not come from a registry."""
+    program_files: tuple[str, ...] = ()
+    """If the host's files are the image, the paths that its program needs."""
 
 
 class ImageRootfsProvider(Protocol):

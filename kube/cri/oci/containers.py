@@ -172,16 +172,18 @@ class OciContainerManager:
                 config = await mount_image_volumes(self._machine, self._images, folder, config)
                 await create_missing_mount_sources(self._machine, config.mounts)
                 users, given = self._shared.get_user_namespace(sandbox_id, sandbox.config), config
-                if config.image_ref.startswith(host_images.PREFIX):
+                if HOST in image.layers:
                     if users is not None:
-                        raise RuntimeServiceError("a host image can't run with hostUsers: false")
-                    assert isinstance(self._images, host_images.HostImageService)
-                    config = self._images.apply_rule(config)
-                    await host_images.mount_host_rootfs(self._machine, folder, config, image.config)
-                elif users is None and HOST in image.layers:
-                    env = tuple(f"{name}={value}" for name, value in config.envs)
-                    program = ImageConfig(env=env, working_dir=config.working_dir)
-                    await host_images.mount_host_rootfs(self._machine, folder, config, program)
+                        raise RuntimeServiceError("a program of the host can't run with hostUsers: false")
+                    if config.image_ref.startswith(host_images.PREFIX):
+                        assert isinstance(self._images, host_images.HostImageService)
+                        config, program = self._images.apply_rule(config), image.config
+                    else:
+                        env = tuple(f"{name}={value}" for name, value in config.envs)
+                        program = ImageConfig(env=env, working_dir=config.working_dir)
+                    config = await host_images.mount_host_rootfs(
+                        self._machine, folder, config, program, image.program_files
+                    )
                 elif users is None:
                     await mount_rootfs(self._machine, folder, image.layers)
                 else:

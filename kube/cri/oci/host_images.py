@@ -10,6 +10,7 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
+from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageConfig, ImageRoot, ImageRootfsProvider
 from kube.cri.interface import (
     AuthConfig,
@@ -22,6 +23,7 @@ from kube.cri.interface import (
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import host_root
 from kube.cri.oci.host_files import find_disk_mount_points
+from kube.cri.oci.host_view import list_program_files, plan_visibility
 from kube.cri.oci.rootfs import HOST, overlay_options_suffix
 from kube.cri.programs.entry_points import (
     IMPORT_PATH_VARIABLE,
@@ -29,7 +31,7 @@ from kube.cri.programs.entry_points import (
     build_base_environment,
     build_import_path_variable,
 )
-from kube.cri.programs.mount_paths import list_files_below_temporary_volumes
+from kube.cri.programs.mount_paths import list_files_below_temporary_volumes, list_temporary_dirs
 from kube.cri.programs.rule_mounts import fit_rule_mounts
 from kube.cri.programs.rules import ImageRule, find_image_rule
 from kube.cri.stats import ImageFsInfo
@@ -90,7 +92,8 @@ class HostImageService:
             variables |= build_import_path_variable()
         env = tuple(f"{name}={value}" for name, value in variables.items())
         config = ImageConfig(env=env, working_dir=rule.working_dir or rule.directory or self._working_dir)
-        return ImageRoot(config, (HOST,))
+        files = await asyncio.to_thread(list_program_files, rule, self._environment, self._working_dir)
+        return ImageRoot(config, (HOST,), program_files=files)
 
     def apply_rule(self, config: ContainerConfig) -> ContainerConfig:
         """Adds the entry point, the variables and the mounts of a host image's rule. Raises RuntimeServiceError."""
@@ -111,9 +114,26 @@ class HostImageService:
 
 
 async def mount_host_rootfs(
-    machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig, image: ImageConfig
-) -> None:
-    """Mounts the host's files at the bundle's ``rootfs`` directory. Raises RuntimeServiceError."""
+    machine: NodeLinuxNamespaces,
+    bundle: Path,
+    config: ContainerConfig,
+    image: ImageConfig,
+    needed: Sequence[str],
+) -> ContainerConfig:
+    """Mounts the host's files at the bundle's ``rootfs`` directory. Private directories show only what is ``needed``.
+    Returns the config with its final mounts. Raises RuntimeServiceError.
+    """
+    # These mounts put the program back over a volume at /tmp. They must not bring hidden files along.
+    points = {Path(each.container_path) for each in config.mounts}.intersection(list_temporary_dirs())
+    kept = [
+        each.host_path
+        for each in config.mounts
+        if each.readonly
+        and each.host_path == each.container_path
+        and Path(each.host_path).parent in points
+        and not each.host_path.startswith(("/dev/", "/run/"))
+    ]
+    visibility = await asyncio.to_thread(plan_visibility, (*needed, *kept))
     variables = dict(entry.split("=", 1) for entry in image.env)
     names = ("PATH", "PYTHONPATH", "PYTHONUSERBASE", IMPORT_PATH_VARIABLE)
     places = (variables.get(name, "").split(os.pathsep) for name in names)
@@ -123,7 +143,9 @@ async def mount_host_rootfs(
     plan: host_root.HostRootPlan = {
         "mountinfo": mountinfo,
         "disks": list(find_disk_mount_points(mountinfo)),
-        "code": [*code, image.working_dir],
+        "code": [*code, image.working_dir, *filter(visibility.get, visibility)],
+        "visibility": visibility,
+        "kept": kept,
         "targets": {
             config.working_dir or image.working_dir: "/",
             "/etc/hostname": os.devnull,
@@ -135,6 +157,11 @@ async def mount_host_rootfs(
     }
     program = (sys.executable, "-I", "-S", host_root.__file__)
     await machine.run(*program, stdin=json.dumps(plan).encode(), cwd=bundle)
+    copies = {path: f"{bundle}/rootfs{host_root.KEPT}{path}" for path in kept}
+    mounts = (
+        replace(each, host_path=copies.get(each.container_path, each.host_path)) for each in config.mounts
+    )
+    return replace(config, mounts=tuple(mounts))
 
 
 async def refresh_host_files(machine: NodeLinuxNamespaces) -> None:

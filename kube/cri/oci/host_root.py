@@ -28,10 +28,11 @@ from pathlib import Path
 from typing import Final, TypedDict
 
 HOME: Final = "/run/home"
+KEPT: Final = "/.kept"
 _ROOT: Final = Path("/")
 _DIRECTORIES_LEFT_EMPTY: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys")))
 _ALWAYS_WRITABLE_DIRS: Final = (Path("/var"), Path("/var/tmp"))  # noqa: S108  # containers write there
-_READ_ONLY, _REMOUNT, _BIND, _PRIVATE = 0x1, 0x20, 0x1000, 0x4_0000
+_READ_ONLY, _REMOUNT, _BIND, _RECURSIVE, _PRIVATE = 0x1, 0x20, 0x1000, 0x4000, 0x4_0000
 _LOCKED_MOUNT_FLAGS: Final = 0xE
 """The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
 _CODE_OVERLAY_NAME: Final = "kube-host-code"
@@ -49,6 +50,10 @@ class HostRootPlan(TypedDict):
     """Host paths that every user in the container must be able to access, even if they are inside a private
     home directory or on a tmpfs.
     """
+    visibility: dict[str, bool]
+    """The result of ``host_view.plan_visibility``."""
+    kept: list[str]
+    """Paths that are mounted a second time below ``KEPT``, where no volume covers them."""
     targets: dict[str, str]
     """Maps the container path of each mount to its source."""
     options: str
@@ -67,8 +72,11 @@ class _RootfsBuilder:
         code = set(map(_resolve_host_path, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # os.path.isdir never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
+        self._visibility = {Path(path): is_shown for path, is_shown in plan["visibility"].items()}
         self._writable = sorted(
-            self._open.union(_ALWAYS_WRITABLE_DIRS, *(path.parents for path in self._targets))
+            self._open.union(
+                _ALWAYS_WRITABLE_DIRS, *(path.parents for path in (*self._targets, *self._visibility))
+            )
         )
 
     def build(self) -> None:
@@ -78,10 +86,15 @@ class _RootfsBuilder:
             _mount("none", folder, "", _PRIVATE)
         for entry in _ROOT.iterdir():
             self._mirror_host_path(entry)
+        self._apply_visibility()
         self._create_if_missing(Path(HOME), 0o777)
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
+        for path in map(Path, self._plan["kept"]):
+            copy = Path(f"{KEPT}{path}")
+            self._create_if_missing(copy, 0o755 if path.is_dir() else None)
+            _mount(self._path_in_rootfs(path), self._path_in_rootfs(copy), "", _BIND | _RECURSIVE)
         if self._plan["readonly"]:
             # crun and runc make only the root mount read-only, not the mounts below it.
             for place in self._overlays:
@@ -89,6 +102,32 @@ class _RootfsBuilder:
         _call_libc(
             "umount2", os.fsencode(self._scratch), _MNT_DETACH
         )  # the overlays keep working after their scratch directory is unmounted
+
+    def _apply_visibility(self) -> None:
+        for path, is_shown in sorted(self._visibility.items()):  # parents come first
+            was_shown = next(
+                (self._visibility[each] for each in path.parents if each in self._visibility), True
+            )
+            if is_shown == was_shown or any(map(path.is_relative_to, _DIRECTORIES_LEFT_EMPTY)):
+                continue
+            if is_shown:
+                for parent in reversed(path.parents):
+                    if not self._path_in_rootfs(parent).exists():
+                        self._create_dir_with_host_attrs(parent, self._path_in_rootfs(parent))
+                self._mirror_host_path(path)
+            else:
+                self._hide(path)
+
+    def _hide(self, path: Path) -> None:
+        place = self._path_in_rootfs(path)
+        with suppress(OSError):  # the host may create it later, and the overlay would then show it
+            self._create_if_missing(path, 0o755 if path.is_dir() else None)
+        if os.path.isdir(place):  # noqa: PTH112  # os.path.isdir never raises
+            _mount("tmpfs", place, "tmpfs", 0)
+            self._create_dir_with_host_attrs(path, place)
+            self._overlays = [*(each for each in self._overlays if not each.is_relative_to(place)), place]
+        elif os.path.exists(place):  # noqa: PTH110  # os.path.exists never raises
+            _bind_read_only(Path(os.devnull), place)
 
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
@@ -101,12 +140,13 @@ class _RootfsBuilder:
             mode = path.lstat().st_mode
             if stat.S_ISLNK(mode):
                 place.symlink_to(path.readlink())
-            elif stat.S_ISREG(mode):
+            elif stat.S_ISREG(mode) and self._visibility.get(path, True):
                 place.touch()
                 _bind_read_only(path, place)
             elif stat.S_ISDIR(mode):
                 self._create_dir_with_host_attrs(path, place)
-                if path not in _DIRECTORIES_LEFT_EMPTY and os.access(path, os.X_OK):
+                is_shown = self._visibility.get(path, path not in _DIRECTORIES_LEFT_EMPTY)
+                if is_shown and os.access(path, os.X_OK):
                     self._mirror_host_directory(path)
 
     def _mirror_host_directory(self, path: Path) -> None:

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig, ExecSyncResponse, Mount, PodSandboxConfig, RuntimeServiceError
 from kube.cri.oci import host_images, host_root
 from kube.cri.oci.containers import OciContainerManager
-from kube.cri.oci.host_files import find_disk_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge, forward_localhost_port
 from kube.cri.programs.control import build_mounts_variable
@@ -57,11 +56,6 @@ class HostProgramContainerManager(OciContainerManager):
         files = [mount for mount in config.mounts if is_renamed_file_mount(mount)]
         with translate_os_errors():
             possible = build_program_config(config, rule, os.environ, str(Path.cwd()), files)
-        sandbox = self._sandboxes.get(sandbox_id)
-        if sandbox is not None and not sandbox.config.host_users:  # an ID-mapped root has only one disk
-            disks = find_disk_mount_points(Path("/proc/self/mountinfo").read_text())  # noqa: ASYNC240  # procfs does not block
-            mounts = (Mount(path, path, readonly=True, recursive_read_only=True) for path in disks)
-            possible = replace(possible, mounts=(*mounts, *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
         if not rule.is_process:
             self._wanted[container_id] = config, rule

@@ -2,11 +2,14 @@
 the host.
 """
 
+import os
 from pathlib import Path
 
 from kube.base.clock import Clock
+from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
+from kube.cri.oci.host_view import list_program_files
 from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
@@ -48,7 +51,10 @@ class HostProgramImageService:
         return ImageFsInfo(image_filesystems=(FilesystemUsage(self._clock.now(), "/", 0, 0),))
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
-        return ImageRoot(ImageConfig(), (Path("/"),))
+        rule = self._programs.find_image_rule(image_id)
+        assert rule is not None
+        files = await asyncio.to_thread(list_program_files, rule, dict(os.environ), str(Path.cwd()))
+        return ImageRoot(ImageConfig(), (Path("/"),), program_files=files)
 
     async def release_container_rootfs(self, holder: str) -> None:
         """Does nothing, because there are no layers to release."""

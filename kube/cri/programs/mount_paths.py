@@ -20,7 +20,7 @@ _SYSTEM_CODE: Final = (
     *("/etc/alternatives", "/etc/ld.so.cache", "/etc/ld.so.preload"),
 )
 _KERNEL_FILES: Final = ("/dev/null", "/proc/self", "/sys/kernel")
-_SCRIPT_SUFFIXES: Final = (".py", ".sh", ".js", ".mjs", ".rb", ".pl", ".jar")
+SCRIPT_SUFFIXES: Final = (".py", ".sh", ".js", ".mjs", ".rb", ".pl", ".jar")
 
 
 def list_temporary_dirs() -> list[Path]:
@@ -85,7 +85,7 @@ def _find_program_files(
         path = os.path.join(rule.directory, word)  # noqa: PTH118  # most words are no paths
         if index == 0:
             path = shutil.which(word, path=search_path) or path
-        elif not word.endswith(_SCRIPT_SUFFIXES):
+        elif not word.endswith(SCRIPT_SUFFIXES):
             continue
         in_volume = find_host_path(path, container.mounts)
         if not (in_volume and os.path.exists(in_volume)):  # noqa: PTH110  # os.path.exists never raises
