@@ -19,6 +19,7 @@ TESTS = (
     "tests/cri/oci/test_host_images.py::test_a_pod_with_a_host_image_is_a_container[process]",
     "tests/cri/oci/test_host_images.py::test_a_mounted_file_keeps_its_name_for_a_program[process]",
     "tests/cri/oci/test_host_view.py",
+    "tests/cli/kind/test_node_files.py",
     "tests/cri/process/test_volumes.py",
     "tests/cri/process/test_automatic.py::test_another_user_needs_subordinate_ids",
     "tests/cri/programs/test_mounts.py",

@@ -57,6 +57,7 @@ from kube.kubelet.server.host import RealNodeKubeletServer
 from kube.kubelet.stats.host_pages import RealNodeStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
 from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager
+from kube.kubelet.volumes.plugins.host_path import create_private_files
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
@@ -337,6 +338,9 @@ class ContainerNode(KubeletNode):
         memory = InMemoryVolumeStorage(
             manager.pod_tmpfs_directory, lambda path: machine.machine.to_host_path(path.absolute())
         )
+        mounts = self.config.extra_mounts
+        if self.config.private_files:
+            mounts += create_private_files(self._root / "files", self._root / "logs")
         volumes = OnDiskVolumeManager(
             manager.pod_directory,
             memory,
@@ -344,7 +348,7 @@ class ContainerNode(KubeletNode):
             reader,
             run=machine.machine.run,
             provisioned=self._volumes,
-            extra_mounts=self.config.extra_mounts,
+            extra_mounts=mounts,
         )
         hooks = HandlerRunner(machine.runtime, machine.streams.dial, system.clock.sleep)
         services = (

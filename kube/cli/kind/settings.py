@@ -148,6 +148,7 @@ def _build_node_settings(
         fields = nodes.build_kubelet_fields(config, node, patched[index], shared, settings)
         if not options.is_simulated:
             fields["extra_mounts"] = tuple(nodes.build_extra_mounts(node, index))
+            fields["private_files"] = True
             publish += nodes.build_published_ports(node, index, name)
         default = default_node_config(index, settings.get("node_monitor_grace_period", 50.0))
         fields["node_name"] = name

@@ -204,11 +204,12 @@ class VolumeManager(ABC):
             own = self._pod_directory(facts.pod.metadata.uid) / "volume-subpaths" / wanted.name / place
             host = await self._prepare_sub_path(source, part, own)
             self._pods[facts.pod.metadata.uid].sub_paths[own] = wanted.name, part, host
+        is_recursive = recursive in RECURSIVE_READ_ONLY_MODES or (source.recursive_read_only and not part)
         return Mount(
             path,
             str(host),
             readonly=wanted.read_only or source.read_only or (claim is not None and claim.read_only),
-            recursive_read_only=recursive in RECURSIVE_READ_ONLY_MODES and facts.recursive_read_only,
+            recursive_read_only=is_recursive and facts.recursive_read_only,
             propagation=_PROPAGATION.get(wanted.mount_propagation or "", MountPropagation.PRIVATE),
         )
 

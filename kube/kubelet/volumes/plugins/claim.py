@@ -91,7 +91,7 @@ async def resolve_pvc(
     source = spec.host_path or spec.local
     if source is None:
         raise unsupported_volume_error(spec)
-    path, is_locked = resolve_host_path(source.path, extra_mounts)
+    path, is_locked = await resolve_host_path(source.path, extra_mounts, run)
     read_only = read_only or is_locked
     try:
         if spec.host_path is None:

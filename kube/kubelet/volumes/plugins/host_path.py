@@ -1,6 +1,7 @@
 """The volume type hostPath. Semantics: pkg/volume/hostpath."""
 
-from collections.abc import Iterable
+import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -27,24 +28,59 @@ _CREATE_SCRIPT_BY_TYPE: Final = {
     "DirectoryOrCreate": '[ -e "$1" ] || mkdir -p -m 755 "$1"',
     "FileOrCreate": '[ -e "$1" ] || { : > "$1"; chmod 644 "$1"; }',
 }
+_PATHS_OF_THE_MACHINE: Final = (
+    *("/proc", "/sys", "/lib/modules", "/usr/share/zoneinfo"),
+    *("/etc/localtime", "/etc/machine-id", "/etc/os-release", "/etc/ssl/certs"),
+    *("/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", "/dev/kmsg", "/dev/fuse", "/dev/kvm", "/dev/net/tun"),
+)  # fmt: skip
+"""What DaemonSets commonly read on a node. A node with private files has these too, read-only."""
+_NODE_DIRECTORIES: Final = ("etc", "home", "media", "mnt", "opt", "root", "srv", "var/lib/kubelet", "var/log")
+_NODE_TEMPORARY_DIRECTORIES: Final = ("dev/shm", "tmp", "var/tmp")
+_MAX_SYMLINKS: Final = 8
+
+
+def create_private_files(folder: Path, logs: Path) -> tuple[ExtraMount, ...]:
+    """Creates a node's own root directory at ``folder``, and returns mounts that cover every path. Raises OSError."""
+    for names, mode in ((_NODE_DIRECTORIES, 0o755), (_NODE_TEMPORARY_DIRECTORIES, 0o1777)):
+        for name in names:
+            (folder / name).mkdir(parents=True, exist_ok=True)
+            (folder / name).chmod(mode)
+    return (
+        ExtraMount("/", str(folder)),
+        ExtraMount("/var/log/pods", str(logs)),
+        *(ExtraMount(path, "/run") for path in ("/run", "/var/run")),  # each node has a tmpfs there
+        *(ExtraMount(path, path, read_only=True) for path in _PATHS_OF_THE_MACHINE if Path(path).exists()),
+    )
 
 
 async def set_up_host_path_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     assert volume.host_path is not None
-    path, read_only = resolve_host_path(volume.host_path.path, context.extra_mounts)
-    return MountSource(
-        await ensure_host_path(replace(volume.host_path, path=path), context.run), read_only=read_only
-    )
+    path, read_only = await resolve_host_path(volume.host_path.path, context.extra_mounts, context.run)
+    found = await ensure_host_path(replace(volume.host_path, path=path), context.run)
+    # /sys has writable mounts below it. crun 1.8 can't make a file recursively read-only.
+    return MountSource(found, read_only=read_only, recursive_read_only=read_only and found.is_dir())
 
 
-def resolve_host_path(path: str, mounts: Iterable[ExtraMount]) -> tuple[str, bool]:
-    """Translates a path inside the node to a host path, using the mount with the longest matching prefix.
-    Also returns whether that mount is read-only.
+async def resolve_host_path(path: str, mounts: Sequence[ExtraMount], run: Run) -> tuple[str, bool]:
+    """Translates a path inside the node to a host path, using the innermost mount, or the first of equal ones.
+    Also returns whether that mount is read-only. A symlink that leads out of its mount names a path of the node.
+
+    Raises ValueError, or RuntimeServiceError if a read-only mount lacks the path, which must not be created there.
     """
-    for mount in sorted(mounts, key=lambda each: len(each.node_path), reverse=True):
-        if Path(path).is_relative_to(mount.node_path):
-            return str(mount.host_path / Path(path).relative_to(mount.node_path)), mount.read_only
-    return path, False
+    for _attempt in range(_MAX_SYMLINKS):
+        inside = Path("/", path.lstrip("/"))
+        matching = [each for each in mounts if inside.is_relative_to(each.node_path)]
+        if not matching:
+            return path, False
+        mount = max(matching, key=lambda each: len(Path(each.node_path).parts))
+        translated = str(mount.host_path / inside.relative_to(mount.node_path))
+        output = await run(
+            "readlink", "-vze" if mount.read_only else "-vzm", "--", mount.host_path, translated
+        )
+        top, path, _ = os.fsdecode(output).split("\0")
+        if Path(path).is_relative_to(top):
+            return translated, mount.read_only
+    raise ValueError(f"{path}: too many levels of symbolic links")
 
 
 async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:

@@ -40,5 +40,6 @@ class MountSource(NamedTuple):
     path: Path | None = None
     image: ImageSpec | None = None
     read_only: bool = False
+    recursive_read_only: bool = False
     is_device: bool = False
     warning: str = ""
