@@ -148,6 +148,11 @@ async def test_a_daemon_can_read_the_state_of_its_node_but_not_the_kubeconfig(cl
     cat admin 2>/dev/null || true
     awk '$5 ~ "^/run/(proc|sys)" { print substr($6, 1, 2) }' /proc/self/mountinfo | sort -u
     """
-    volumes = {"proc": "/proc", "sys": "/sys", "null": "/dev/null", "logs": "/var/log/pods"}
+    volumes = {
+        "proc": "/proc",
+        "sys": "/sys",
+        "null": "/dev/null",
+        "logs": typed("/var/log/pods", "Directory"),
+    }
     for node in NODES:
         assert await run_pod(client, node, script, tmp=typed("/tmp", "Directory"), **volumes) == ["ro"]

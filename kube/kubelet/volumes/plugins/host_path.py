@@ -41,6 +41,7 @@ _MAX_SYMLINKS: Final = 8
 
 def create_private_files(folder: Path, logs: Path) -> tuple[ExtraMount, ...]:
     """Creates a node's own root directory at ``folder``, and returns mounts that cover every path. Raises OSError."""
+    logs.mkdir(exist_ok=True)
     for names, mode in ((_NODE_DIRECTORIES, 0o755), (_NODE_TEMPORARY_DIRECTORIES, 0o1777)):
         for name in names:
             (folder / name).mkdir(parents=True, exist_ok=True)
