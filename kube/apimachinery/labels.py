@@ -14,7 +14,7 @@ import msgspec
 
 from kube.apimachinery import field, names
 from kube.apimachinery.field import FieldError, Path
-from kube.apimachinery.meta.v1 import LabelSelector
+from kube.apimachinery.meta.v1 import LabelSelector, LabelSelectorRequirement
 from kube.base.cache import memoize
 
 IN: Final = "in"
@@ -228,18 +228,20 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
     """Converts a LabelSelector. None matches nothing, and {} matches everything. Raises SelectorError."""
     if selector is None:
         return NOTHING
-    terms = list(map(_build_equality, selector.match_labels.items()))
-    for expression in selector.match_expressions:
+    return _build_selector(tuple(selector.match_labels.items()), tuple(selector.match_expressions))
+
+
+@memoize(4096)
+def _build_selector(
+    labels: tuple[tuple[str, str], ...], expressions: tuple[LabelSelectorRequirement, ...]
+) -> Selector:
+    terms = [new_requirement(key, EQUALS, (value,)) for key, value in labels]
+    for expression in expressions:
         operator = _OPERATOR_BY_API_NAME.get(expression.operator)
         if operator is None:
             raise SelectorError(f'"{expression.operator}" is not a valid label selector operator')
         terms.append(new_requirement(expression.key, operator, expression.values))
     return Selector(terms) if terms else EVERYTHING
-
-
-@memoize(4096)
-def _build_equality(label: tuple[str, str]) -> Requirement:
-    return new_requirement(label[0], EQUALS, label[1:])
 
 
 def parse_selector_or_match_nothing(selector: LabelSelector | None) -> Selector:

@@ -44,8 +44,7 @@ OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = {
 
 def matches_node_selector_and_affinity(spec: PodSpec, node: Node) -> bool:
     """Whether the node meets the pod's node selector and one term of its required node affinity."""
-    held = node.metadata.labels
-    if any(held.get(key) != value for key, value in spec.node_selector.items()):
+    if spec.node_selector and not spec.node_selector.items() <= node.metadata.labels.items():
         return False
     affinity = spec.affinity.node_affinity if spec.affinity is not None else None
     required = None if affinity is None else affinity.required_during_scheduling_ignored_during_execution

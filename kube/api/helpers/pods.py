@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.types import core_v1 as v1
-from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
+from kube.apimachinery.meta.accessor import find_condition, set_condition
 from kube.apimachinery.time import Time, elapsed_seconds, to_seconds
 
 PENDING: Final = "Pending"
@@ -46,7 +46,11 @@ def with_condition(status: v1.PodStatus, condition: v1.PodCondition, now: Time) 
 
 
 def is_pod_ready(pod: v1.Pod) -> bool:
-    return has_condition(pod.status.conditions, POD_READY)
+    # `has_condition` is inlined, because controllers ask this about every pod in each reconcile.
+    for condition in pod.status.conditions:
+        if condition.type == POD_READY:
+            return condition.status == "True"
+    return False
 
 
 def pod_ready_since(pod: v1.Pod) -> Time | None:
@@ -57,12 +61,9 @@ def pod_ready_since(pod: v1.Pod) -> Time | None:
 
 def is_pod_available(pod: v1.Pod, min_ready_seconds: int, now: float) -> bool:
     """Whether the pod has been ready for ``min_ready_seconds``; ``now`` in seconds since the epoch."""
-    condition = find_condition(pod.status.conditions, POD_READY)
-    if condition is None or condition.status != "True":
-        return False
     if min_ready_seconds == 0:
-        return True
-    since = condition.last_transition_time
+        return is_pod_ready(pod)
+    since = pod_ready_since(pod)
     return since is not None and elapsed_seconds(to_seconds(since), now) >= min_ready_seconds
 
 

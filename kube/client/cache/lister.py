@@ -84,7 +84,7 @@ class Lister[T: HasMetadata]:
         if selector is None:
             return found
         matches = selector.matches
-        return tuple(obj for obj in found if matches(obj.metadata.labels))
+        return tuple([obj for obj in found if matches(obj.metadata.labels)])
 
     def by_index(self, index: str, value: str) -> tuple[T, ...]:
         """Returns the objects that are indexed under ``value``. Raises KeyError for an unknown index."""
