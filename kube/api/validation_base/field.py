@@ -71,10 +71,13 @@ class Field(Path, frozen=True, gc=False):
     def non_null_attributes_with_paths(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given attributes that is not None."""
         return [
-            (at, value)
-            for at, value in self.iter_attribute_paths_and_values(struct, *attributes)
-            if value is not None
+            (self._attribute(struct, attribute), value)
+            for attribute in attributes
+            if (value := getattr(struct, attribute)) is not None
         ]
+
+    def _attribute(self, struct: Any, attribute: str) -> Field:
+        return self.child(_json_names_by_attribute(struct.__class__)[attribute])
 
     def _report(self, error: Callable[..., FieldError], *arguments: Any) -> None:
         self.errors.append(error(self, *map(prepare_value_for_error_message, arguments)))
@@ -192,16 +195,16 @@ class Field(Path, frozen=True, gc=False):
     # The following methods take a struct and the Python names of its attributes.
 
     def require_attributes(self, struct: Any, *attributes: str) -> None:
-        for at, value in self.iter_attribute_paths_and_values(struct, *attributes):
-            if not value:
-                at.required()
+        for attribute in attributes:
+            if not getattr(struct, attribute):
+                self._attribute(struct, attribute).required()
 
     def check_enum_attributes(self, struct: Any, *, named: bool = True, **choices: Sequence[str]) -> None:
         """Report each attribute whose value is set, but is not among its choices."""
-        for (at, value), supported in zip(
-            self.iter_attribute_paths_and_values(struct, *choices), choices.values(), strict=True
-        ):
-            at.check_enum(value, supported, named=named)
+        for attribute, supported in choices.items():
+            value = getattr(struct, attribute)
+            if value is not None and value not in supported:
+                self._attribute(struct, attribute).add_not_supported_error(value, supported, named=named)
 
     def check_attributes_if_set(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
         """Runs the given check on each attribute that differs from its default."""
@@ -209,13 +212,14 @@ class Field(Path, frozen=True, gc=False):
         for attribute, check in checks.items():
             value = getattr(struct, attribute)
             if value != getattr(empty, attribute) and (found := check(value)):
-                name = _json_names_by_attribute(struct.__class__)[attribute]
-                self.child(name).report_invalid(value, *found)
+                self._attribute(struct, attribute).report_invalid(value, *found)
 
     def check_non_negative_attributes(self, struct: Any, *attributes: str) -> None:
         """Reports each of the given attributes that is negative."""
-        for at, number in self.iter_attribute_paths_and_values(struct, *attributes):
-            at.check_non_negative(number)
+        for attribute in attributes:
+            number = getattr(struct, attribute)
+            if number is not None and number < 0:
+                self._attribute(struct, attribute).report_invalid(number, NEGATIVE)
 
     def check_immutable(self, new: object, old: object, *attributes: str) -> None:
         """Reports an error if the value changed. If ``attributes`` are given, compares only those."""
@@ -223,10 +227,10 @@ class Field(Path, frozen=True, gc=False):
             if not semantic_equal(new, old):
                 self.report_invalid(new, IMMUTABLE)
             return
-        for attribute, (at, value) in zip(
-            attributes, self.iter_attribute_paths_and_values(new, *attributes), strict=True
-        ):
-            at.check_immutable(value, getattr(old, attribute))
+        for attribute in attributes:
+            value = getattr(new, attribute)
+            if not semantic_equal(value, getattr(old, attribute)):
+                self._attribute(new, attribute).report_invalid(value, IMMUTABLE)
 
 
 @cache

@@ -24,6 +24,7 @@ _SUBRESOURCE_MAX: Final = 256
 _ORPHAN: Final = "orphan"
 _FOREGROUND: Final = "foregroundDeletion"
 _STANDARD_FINALIZERS: Final = frozenset(("kubernetes", _ORPHAN, _FOREGROUND))
+_get_checked_entry_fields: Final = attrgetter("operation", "fields_type", "manager", "subresource")
 
 
 def validate_labels(labels: Mapping[str, str], field: Field) -> None:
@@ -92,21 +93,24 @@ def validate_kube_finalizer_name(finalizer: str, field: Field) -> None:
 
 
 def validate_managed_fields(entries: Sequence[ManagedFieldsEntry], field: Field) -> None:
-    for at, entry in field.iter_items(entries):
-        if entry.operation not in ("Apply", "Update"):
-            at.child("operation").report_invalid(entry.operation, "must be `Apply` or `Update`")
-        if entry.fields_type and entry.fields_type != "FieldsV1":
-            at.child("fieldsType").report_invalid(entry.fields_type, "must be `FieldsV1`")
-        manager = entry.manager
-        if len(manager) > _FIELD_MANAGER_MAX or not _is_valid_field_manager(manager):
-            validate_field_manager(entry.manager, at.child("manager"))
-        if entry.subresource and names.exceeds_utf8_byte_limit(entry.subresource, _SUBRESOURCE_MAX):
-            at.child("subresource").too_long(_SUBRESOURCE_MAX)
+    charge_loop_work_budget(COST_PER_ITEM * len(entries))
+    for index, values in enumerate(map(_get_checked_entry_fields, entries)):
+        if not _is_valid_entry(values):
+            _validate_entry(*values, field.index(index))
 
 
 @memoize(1024)
-def _is_valid_field_manager(manager: str) -> bool:
-    return manager.isprintable() and not names.exceeds_utf8_byte_limit(manager, _FIELD_MANAGER_MAX)
+def _is_valid_entry(values: tuple[str, str, str, str]) -> bool:
+    return passes_validation(_validate_entry, *values)
+
+
+def _validate_entry(operation: str, fields_type: str, manager: str, subresource: str, field: Field) -> None:
+    if operation not in ("Apply", "Update"):
+        field.child("operation").report_invalid(operation, "must be `Apply` or `Update`")
+    if fields_type and fields_type != "FieldsV1":
+        field.child("fieldsType").report_invalid(fields_type, "must be `FieldsV1`")
+    validate_field_manager(manager, field.child("manager"))
+    field.child("subresource").check_max_bytes(subresource, _SUBRESOURCE_MAX)
 
 
 def validate_field_manager(manager: str, field: Field) -> None:

@@ -108,6 +108,12 @@ def _intern_raw(data: bytes) -> msgspec.Raw:
     return msgspec.Raw(data)
 
 
+@memoize(_CACHE_SIZE, 8 << 20, lambda tree: _MEMORY_PER_ENCODED_BYTE * len(_ENCODE(tree)))
+def decode_field_tree(data: bytes) -> FieldTree:
+    """The result is shared, so it must not be changed. Raises DecodeError."""
+    return msgspec.json.decode(data, type=FieldTree)
+
+
 def add_to_field_tree(tree: FieldTree, added: FieldTree) -> FieldTree:
     """Returns the union of two sorted trees, which is ``tree`` itself if it has all the fields already."""
     union = tree

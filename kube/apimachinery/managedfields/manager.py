@@ -18,6 +18,7 @@ from kube.apimachinery.managedfields.fieldsets import (
     FieldSet,
     FieldTree,
     add_to_field_tree,
+    decode_field_tree,
     decode_fields_v1,
     encode_field_tree,
     encode_fields_v1,
@@ -45,8 +46,6 @@ _ANCIENT_CHANGES_MANAGER: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _KUBECTL: Final = "kubectl"
 _CURRENT: Final = FieldManagerIdentity("current-operation", "")
-
-_decode_field_tree: Final = msgspec.json.Decoder(FieldTree).decode
 
 Entries = tuple[ManagedFieldsEntry, ...]
 
@@ -174,7 +173,7 @@ class FieldManager:
         updated = []
         for entry in entries:
             charge_loop_work_budget(len(entry.fields_v1))
-            held = _decode_field_tree(entry.fields_v1)
+            held = decode_field_tree(bytes(entry.fields_v1))
             fields = remove_from_field_tree(held, removed) if removed else held
             if changed and (entry.manager, entry.subresource, entry.operation) == (
                 manager,
