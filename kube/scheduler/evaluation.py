@@ -49,6 +49,8 @@ class NodeFilterScoreResults:
         self.state = state
         self._only = only
         """The sorted indexes of the candidate nodes, if PreFilter plugins limited them."""
+        self._has_choice = only is None or len(only) > 1
+        """As upstream, a single candidate, such as the node of a DaemonSet's pod, is chosen without scores."""
         self._narrowing = narrowing
         """The names of the PreFilter plugins that limited the candidates."""
         self._is_stale = False
@@ -76,7 +78,12 @@ class NodeFilterScoreResults:
     def total(self) -> Ints:
         """The weighted score of each node, or ``REJECTED_NODE_SCORE`` if the pod does not fit there."""
         self._recompute_if_stale()
+        self._score_single_candidate()
         return self._total
+
+    def _score_single_candidate(self) -> None:
+        if not self._has_choice and not self._scored:
+            self._compute_total_scores()
 
     def _recompute_if_stale(self) -> None:
         if self._is_stale:
@@ -140,7 +147,8 @@ class NodeFilterScoreResults:
         self._exclude_rejected_nodes(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
-        self._compute_total_scores()
+        if self._has_choice:
+            self._compute_total_scores()
         self._best = None
         """Tracks the highest-scoring nodes. Filters such as inter-pod affinity then check only those."""
         # Tracking works only if a node's score does not depend on which other nodes are feasible.
@@ -303,6 +311,8 @@ class NodeFilterScoreResults:
         """Returns the indexes of the nodes with the highest score, in ascending order. The result is empty if
         the pod fits nowhere.
         """
+        if not self._has_choice:
+            return self.feasible_node_indexes()
         total = self.total
         highest = array_max(total) if len(total) else REJECTED_NODE_SCORE
         if highest == REJECTED_NODE_SCORE:
@@ -354,6 +364,7 @@ class NodeFilterScoreResults:
 
     def scores_by_plugin(self) -> dict[str, tuple[Ints, Ints]]:
         """Returns the raw and the normalized scores of each plugin, before weighting, for the feasible nodes."""
+        self._score_single_candidate()
         rows = self.feasible_node_indexes()
         view = RowView(self._columns, rows)
         parts = {}

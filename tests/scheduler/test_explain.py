@@ -3,6 +3,7 @@ import random
 from msgspec.structs import replace
 from scheduler_objects import node, pod, term
 
+from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.schedule_one import DECISION_ANNOTATION, EXPLAIN_ANNOTATION
 from kube.scheduler.scheduler import Scheduler
 
@@ -78,3 +79,13 @@ def test_a_pre_filter_rejection_is_the_whole_answer():
     explanation = scheduler(node("a")).explain(pod(required=[term(fields=names)]))
     assert explanation.message == "0/1 nodes are available: pod affinity terms conflict."
     assert explanation.nodes == ()
+
+
+def test_a_single_candidate_is_scored_only_for_an_explanation(monkeypatch):
+    made = scheduler(node("a"), node("b"))
+    pinned = pod(requests={"cpu": "1"}, required=[term(fields=[("metadata.name", "In", "a")])])
+    by_name = {each.name: each for each in made.explain(pod(requests={"cpu": "1"})).nodes}
+    assert made.explain(pinned).nodes[0] == by_name["a"]
+    monkeypatch.setattr(Framework, "run_pre_score", None)
+    made.pod_changed(None, pinned, 0.0)
+    assert made.schedule_one(0.0).node_name == "a"
