@@ -130,7 +130,7 @@ class LocalPathProvisioner:
     ) -> Iterable[str]:
         if new is None or new.metadata.annotations.get(STORAGE_PROVISIONER) not in PROVISIONERS:
             return ()
-        return own_key(old, new)
+        return own_key(old, new) if not new.spec.volume_name or _needs_expansion(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         if not key:
@@ -156,7 +156,7 @@ class LocalPathProvisioner:
         volume = self._volumes.get("", f"pvc-{claim.metadata.uid}")
         if volume is None and storage_class is not None and should_provision(claim, storage_class):
             await self._provision_volume(claim, storage_class)
-        elif volume is not None and claim.status.phase == BOUND:
+        elif volume is not None and _needs_expansion(claim):
             await self._expand_volume(claim, volume)
 
     async def _provision_volume(self, claim: PersistentVolumeClaim, storage_class: StorageClass) -> None:
@@ -188,14 +188,19 @@ class LocalPathProvisioner:
     async def _expand_volume(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         """Expands the volume and the PVC to the requested size."""
         size = {"storage": claim.spec.resources.requests["storage"]}
-        if requested_storage(claim) <= parse_quantity(claim.status.capacity.get("storage", "0")):
-            return
         if requested_storage(claim) > storage_capacity(volume):
             await self._client.update(replace(volume, spec=replace(volume.spec, capacity=size)))
         await self._client.update_status(
             replace(claim, status=replace(claim.status, capacity=size, allocated_resources=size))
         )
         self._recorder.event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
+
+
+def _needs_expansion(claim: PersistentVolumeClaim) -> bool:
+    status = claim.status
+    return status.phase == BOUND and requested_storage(claim) > parse_quantity(
+        status.capacity.get("storage", "0")
+    )
 
 
 def _queue_keys_for_released_volume(

@@ -15,6 +15,7 @@ from kube.api.helpers.volumes import (
     RELEASED,
     get_pvc_storage_class_name,
     has_same_volume_mode,
+    is_bound_to,
     is_fully_bound,
     pv_storage_class,
     with_claim_ref,
@@ -58,6 +59,10 @@ _NO_RECYCLER = "No recycler plugin found for the volume! Use the reclaim policy 
 
 def _index_unbound_claim(claim: PersistentVolumeClaim) -> Iterable[str]:
     return () if is_fully_bound(claim) else (claim.spec.volume_name or get_pvc_storage_class_name(claim),)
+
+
+def _has_same_binding_request(old: PersistentVolumeClaim, new: PersistentVolumeClaim) -> bool:
+    return old.spec == new.spec and old.metadata.annotations == new.metadata.annotations
 
 
 def _claim_key(volume: PersistentVolume) -> tuple[str, ...]:
@@ -106,9 +111,20 @@ class PersistentVolumeController:
         self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
     ) -> Iterable[str]:
         (key,) = own_key(old, new)
-        if new is not None:
-            return (key,)
-        return [volume.metadata.name for volume in self._volumes.by_index(OF_CLAIM, key)]
+        if new is None:
+            return [volume.metadata.name for volume in self._volumes.by_index(OF_CLAIM, key)]
+        is_status_update = old is not None and _has_same_binding_request(old, new)
+        return () if is_status_update and self._has_status_of_bound_claim(new) else (key,)
+
+    def _has_status_of_bound_claim(self, claim: PersistentVolumeClaim) -> bool:
+        volume = self._volumes.get("", claim.spec.volume_name)
+        return (
+            volume is not None
+            and is_fully_bound(claim)
+            and is_bound_to(volume, claim)
+            and claim.status.phase == BOUND
+            and claim.status.access_modes == volume.spec.access_modes
+        )
 
     def _queue_keys_for_volume_change(
         self, old: PersistentVolume | None, new: PersistentVolume | None

@@ -24,7 +24,7 @@ from kube.apimachinery.errors import ignoring_errors, is_forbidden
 from kube.apimachinery.meta.accessor import find_condition, is_controlled_by, set_condition
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.cache.lister import Lister
-from kube.client.keys import HasMetadata
+from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stopped, is_pod_terminated
 
@@ -90,17 +90,36 @@ class ClaimProtection:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PersistentVolumeClaim, own_key, {_TERMINATING: _index_terminating_by_namespace}),
+            Watch(
+                PersistentVolumeClaim,
+                self._queue_keys_for_pvc_change,
+                {_TERMINATING: _index_terminating_by_namespace},
+            ),
             Watch(Pod, self._queue_keys_for_pod_change, INDEX),
         )
 
+    def _queue_keys_for_pvc_change(
+        self, _old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
+    ) -> Iterable[str]:
+        return [] if new is None else self._select_keys_with_work([meta_namespace_key(new)])
+
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the PVCs of a pod that was added, has terminated or was deleted."""
-        if old is None or new is None:
-            pod = old or new
-            assert pod is not None
-            return pod_pvc_keys(pod)
-        return pod_pvc_keys(new) if have_containers_stopped(new) or is_pod_terminated(new) else ()
+        pod = new or old
+        assert pod is not None
+        if old is None or new is None or have_containers_stopped(pod) or is_pod_terminated(pod):
+            return self._select_keys_with_work(pod_pvc_keys(pod))
+        return ()
+
+    def _select_keys_with_work(self, keys: Iterable[str]) -> list[str]:
+        return [
+            key
+            for key in keys
+            if (claim := self._claims.get_by_key(key)) is not None
+            and (
+                _may_need_finalizer_change(claim, CLAIM_FINALIZER) or self._plan_unused_condition(key, claim)
+            )
+        ]
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
@@ -127,16 +146,21 @@ class ClaimProtection:
         self._unused = {each.metadata.uid for each in terminating if each.metadata.name not in used}
         return claim.metadata.name in used and any(_pod_may_mount_claim(pod, claim) for pod in pods)
 
-    async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
-        """Updates the PVC's Unused condition. Unbound PVCs are skipped, to avoid write conflicts with the
-        PersistentVolume controller.
+    def _plan_unused_condition(
+        self, key: str, claim: PersistentVolumeClaim
+    ) -> PersistentVolumeClaimCondition | None:
+        """Returns the Unused condition to write, if any. Unbound PVCs are skipped, to avoid write conflicts with
+        the PersistentVolume controller.
         """
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
-            return
+            return None
         is_used = any(_pod_needs_claim(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key))
         wanted = _IN_USE_CONDITION if is_used else _UNUSED_CONDITION
         held = find_condition(claim.status.conditions, wanted.type)
-        if held is None or held.status != wanted.status:
+        return wanted if held is None or held.status != wanted.status else None
+
+    async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
+        if (wanted := self._plan_unused_condition(key, claim)) is not None:
             conditions = set_condition(
                 claim.status.conditions, wanted, time_from_unix_seconds(self._environment.now())
             )
