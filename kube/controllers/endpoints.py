@@ -248,7 +248,7 @@ class EndpointController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             build_service_watch(own_key),
-            build_pod_watch(self._services),
+            self._pacing.throttle_watch(build_pod_watch(self._services), self._environment.enqueue_after),
             Watch(Endpoints, self._queue_keys_for_endpoints_change),
         )
 

@@ -1,6 +1,7 @@
 """Keeps a DaemonSet's pods running on their nodes. Modelled on DaemonSetsController in pkg/controller/daemon."""
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -28,14 +29,13 @@ from kube.controllers.daemonset.plan import (
 )
 from kube.controllers.daemonset.status import calculate_daemon_set_status
 from kube.controllers.framework import history
-from kube.controllers.framework.dependents import OwnerKeyMapper
+from kube.controllers.framework.dependents import OwnerKeyMapper, changes_replica_state
 from kube.controllers.framework.interface import (
     Environment,
     Result,
     Watch,
     delete,
     describe_keys_missing_from_cache,
-    own_key,
 )
 from kube.controllers.framework.ownership import (
     INDEXES,
@@ -46,6 +46,7 @@ from kube.controllers.framework.ownership import (
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
 from kube.controllers.framework.replacement import ReplacementBackoff, shortest_delay
+from kube.controllers.framework.status_writer import StatusWriter
 
 FAILED_BACKOFF: Final = Backoff(initial=1.0, cap=900.0)
 """The backoff between deletions of failed pods on one node. Without it, a kubelet that rejects every new pod
@@ -69,15 +70,16 @@ class DaemonSetController:
         revisions = environment.listers.lister(ControllerRevision)
         self._history = history.RevisionHistory(environment.client, self._refs, revisions)
         self._pacing = ReconcileThrottle(environment.monotonic)
+        self._statuses = StatusWriter(environment.client)
         self._replacements = ReplacementBackoff(environment.monotonic, FAILED_BACKOFF)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        pods = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
-        revisions = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
+        owners = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
+        pods = partial(_queue_keys_for_pod_change, owners)
         return (
-            Watch(DaemonSet, own_key, SELECTOR_INDEX),
-            Watch(Pod, pods, INDEXES),
-            Watch(ControllerRevision, history.make_revision_event_handler(revisions), INDEXES),
+            Watch(DaemonSet, self._statuses.queue_key_unless_own_write, SELECTOR_INDEX),
+            self._pacing.throttle_watch(Watch(Pod, pods, INDEXES), self._environment.enqueue_after),
+            Watch(ControllerRevision, history.make_revision_event_handler(owners), INDEXES),
             Watch(Node, self._queue_keys_for_node_change),
         )
 
@@ -94,7 +96,9 @@ class DaemonSetController:
         ]
 
     def differences(self) -> Iterable[str]:
-        return describe_keys_missing_from_cache((*self._pacing, *self._replacements), self._sets)
+        return describe_keys_missing_from_cache(
+            (*self._pacing, *self._statuses, *self._replacements), self._sets
+        )
 
     async def reconcile(self, key: str) -> Result:
         daemon_set = self._sets.get_by_key(key)
@@ -131,14 +135,14 @@ class DaemonSetController:
         rolls = daemon_set.spec.update_strategy.type != ON_DELETE
         if rolls and not plan.create and not plan.delete:
             error = await self._apply_plan(view, plan_rolling_update(view))
-        live = {pod.metadata.labels.get(history.HASH_LABEL, "") for pod in pods}
+        live = (pod.metadata.labels.get(history.HASH_LABEL, "") for pod in pods)
         await self._delete_revisions(history.find_revisions_to_delete(daemon_set, old, live))
         self._pacing.throttle_by_pod_count(
             key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more
         )
         status = calculate_daemon_set_status(view)
         if status != daemon_set.status:
-            await self._environment.client.update_status(replace(daemon_set, status=status))
+            await self._statuses.write(daemon_set, status)
         if error is not None:
             raise error
         if status.number_ready != status.number_available:
@@ -212,6 +216,19 @@ class DaemonSetController:
     async def _delete_revisions(self, revisions: Sequence[ControllerRevision]) -> None:
         for each in revisions:
             await delete(self._environment.client, each)
+
+
+def _queue_keys_for_pod_change(
+    owners: OwnerKeyMapper[DaemonSet], old: Pod | None, new: Pod | None
+) -> Iterable[str]:
+    if (
+        old is None
+        or new is None
+        or old.spec.node_name != new.spec.node_name
+        or changes_replica_state(old, new)
+    ):
+        return owners(old, new)
+    return ()
 
 
 def _has_same_labels_and_taints(old: Node, new: Node) -> bool:

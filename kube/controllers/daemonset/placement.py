@@ -23,6 +23,7 @@ from kube.api.types.core_v1 import (
     PodSpec,
     Toleration,
 )
+from kube.base.cache import memoize_recent_calls
 
 TOLERATIONS: Final = tuple(
     Toleration(key=key, operator="Exists", effect=effect)
@@ -42,6 +43,7 @@ HOST_NETWORK_TOLERATION: Final = Toleration(
 )
 
 
+@memoize_recent_calls
 def daemon_pod_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
     """Returns the template's tolerations plus the default daemon tolerations."""
     found = spec.tolerations

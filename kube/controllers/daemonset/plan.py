@@ -45,11 +45,11 @@ class DaemonSetSnapshot(Struct, frozen=True, dict=True):
     now: float
 
     def is_pod_up_to_date(self, pod: Pod) -> bool:
-        generation = self.daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
         held = pod.metadata.labels
-        return held.get(HASH_LABEL) == self.hash or (
-            generation is not None and held.get(GENERATION_LABEL) == generation
-        )
+        if held.get(HASH_LABEL) == self.hash:
+            return True
+        generation = self.daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
+        return generation is not None and held.get(GENERATION_LABEL) == generation
 
     def is_pod_available(self, pod: Pod) -> bool:
         return is_pod_available(pod, self.daemon_set.spec.min_ready_seconds, self.now)

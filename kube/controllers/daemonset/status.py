@@ -23,7 +23,7 @@ def calculate_daemon_set_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
         updated += view.is_pod_up_to_date(pod)
         if is_pod_ready(pod):
             ready += 1
-            available += view.is_pod_available(pod)
+            available += not daemon_set.spec.min_ready_seconds or view.is_pod_available(pod)
     return replace(
         daemon_set.status,
         desired_number_scheduled=desired,

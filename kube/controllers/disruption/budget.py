@@ -56,7 +56,7 @@ def find_disrupted_pods(budget: PodDisruptionBudget, pods: Iterable[Pod], now: f
     found: dict[str, Time | None] = {}
     waits: list[float] = []
     late: list[Pod] = []
-    for pod in pods:
+    for pod in pods if held else ():
         since = held.get(pod.metadata.name)
         if since is None or pod.metadata.deletion_timestamp is not None:
             continue
@@ -76,10 +76,10 @@ def calculate_status(
     evicted: Mapping[str, Time | None],
     now: float,
 ) -> PodDisruptionBudgetStatus:
-    healthy = sum(
-        pod.metadata.deletion_timestamp is None and pod.metadata.name not in evicted and is_pod_ready(pod)
-        for pod in pods
-    )
+    staying = [
+        pod for pod in pods if pod.metadata.deletion_timestamp is None and pod.metadata.name not in evicted
+    ]
+    healthy = sum(map(is_pod_ready, staying))
     desired = desired_healthy_pod_count(budget, expected)
     allowed = max(0, healthy - desired) if expected > 0 else 0
     generation = budget.metadata.generation

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_terminal, with_condition
+from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_ready, is_pod_terminal, with_condition
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.errors import ApiError, is_conflict
@@ -32,9 +32,9 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     describe_keys_missing_from_cache,
-    own_key,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
+from kube.controllers.framework.status_writer import StatusWriter
 
 STALE_POD_PREFIX: Final = "~"
 """The work queue key prefix for pods whose DisruptionTarget condition may become stale."""
@@ -55,20 +55,30 @@ class DisruptionController:
         self._client = environment.client
         self._recorder = environment.recorder
         self._now = environment.now
+        self._enqueue_after = environment.enqueue_after
         self._budgets = environment.listers.lister(PodDisruptionBudget)
         self._pods = environment.listers.lister(Pod)
         self._scale = ExpectedScaleFinder(environment.listers, environment.client)
         self._pacing = ReconcileThrottle(environment.monotonic)
+        self._statuses = StatusWriter(environment.client)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(PodDisruptionBudget, own_key, SELECTOR_INDEX),
-            Watch(Pod, self._queue_keys_for_pod_change),
+            Watch(PodDisruptionBudget, self._queue_keys_for_pdb_change, SELECTOR_INDEX),
+            self._pacing.throttle_watch(Watch(Pod, self._queue_keys_for_pod_change), self._enqueue_after),
             *(Watch(kind) for kind in OWNERS.values()),
         )
 
     def differences(self) -> Iterable[str]:
-        return describe_keys_missing_from_cache(self._pacing, self._budgets)
+        return describe_keys_missing_from_cache((*self._pacing, *self._statuses), self._budgets)
+
+    def _queue_keys_for_pdb_change(
+        self, old: PodDisruptionBudget | None, new: PodDisruptionBudget | None
+    ) -> Iterable[str]:
+        keys = self._statuses.queue_key_unless_own_write(old, new)
+        if new is not None and not new.status.expected_pods:
+            return (meta_namespace_key(new),)  # as in Kubernetes, its Events are recorded once more
+        return keys
 
     def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
@@ -76,6 +86,11 @@ class DisruptionController:
         budgets = self._find_pdbs_for_pod(pod)
         if len(budgets) > 1 and (old is None or old.metadata.labels != pod.metadata.labels):
             self._warn_multiple_pdbs(pod, budgets[0])
+        if old is not None and new is not None and not _changes_pod_counts(old, new):
+            # Any change of a pod is an occasion to read its owner's scale again, which is not watched.
+            budgets = list(filter(needs_expected_pod_count, budgets))
+        elif old is not None and old.metadata.labels != pod.metadata.labels:
+            budgets += self._find_pdbs_for_pod(old)
         keys = [meta_namespace_key(budget) for budget in budgets]
         if new is not None and _disruption_start_time(new) is not None:
             keys.append(f"{STALE_POD_PREFIX}{meta_namespace_key(new)}")
@@ -170,7 +185,7 @@ class DisruptionController:
 
     async def _update_status(self, budget: PodDisruptionBudget, status: PodDisruptionBudgetStatus) -> None:
         if status != budget.status:
-            await self._client.update_status(replace(budget, status=status))
+            await self._statuses.write(budget, status)
 
     async def _reset_stale_disruption_condition(self, pod: Pod | None) -> float | None:
         """Sets the pod's DisruptionTarget condition to False if the pod was not deleted within
@@ -188,6 +203,14 @@ class DisruptionController:
         status = with_condition(pod.status, condition, time_from_unix_seconds(self._now()))
         await self._client.update_status(replace(pod, status=status))
         return None
+
+
+def _changes_pod_counts(old: Pod, new: Pod) -> bool:
+    return (
+        old.metadata.labels != new.metadata.labels
+        or old.metadata.deletion_timestamp != new.metadata.deletion_timestamp
+        or is_pod_ready(old) != is_pod_ready(new)
+    )
 
 
 def _disruption_start_time(pod: Pod) -> float | None:

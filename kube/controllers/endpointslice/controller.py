@@ -99,7 +99,7 @@ class EndpointSliceController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             build_service_watch(own_key),
-            build_pod_watch(self._services),
+            self._pacing.throttle_watch(build_pod_watch(self._services), self._environment.enqueue_after),
             Watch(EndpointSlice, self._queue_keys_for_slice_change, {BY_SERVICE: _service_keys}),
             Watch(Node, self._queue_keys_for_node_change),
         )

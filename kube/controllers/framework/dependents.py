@@ -2,12 +2,27 @@
 
 from collections.abc import Callable, Iterable
 
+from kube.api.helpers.pods import is_pod_ready, pod_ready_since
+from kube.api.types.core_v1 import Pod
 from kube.apimachinery.labels import Selector, SelectorError
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.by_selector import find_objects_that_select
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.ownership import resolve_controller_ref
+
+
+def changes_replica_state(old: Pod, new: Pod) -> bool:
+    """Returns whether an update changes a pod's labels, owners, deletion, phase or readiness."""
+    before, after = old.metadata, new.metadata
+    return (
+        old.status.phase != new.status.phase
+        or before.deletion_timestamp != after.deletion_timestamp
+        or before.labels != after.labels
+        or before.owner_references != after.owner_references
+        or is_pod_ready(old) != is_pod_ready(new)
+        or pod_ready_since(old) != pod_ready_since(new)
+    )
 
 
 class OwnerKeyMapper[T: HasMetadata]:

@@ -2,20 +2,20 @@
 pkg/controller/daemon/update.go.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
-from kube.api.defaults import apply_defaults
+from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types.apps_v1 import ControllerRevision
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by, owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.cache import memoize
+from kube.base.cache import memoize, memoize_recent_calls
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
 from kube.controllers.framework.dependents import OwnerKeyMapper
@@ -25,12 +25,18 @@ from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "controller-revision-hash"
 """The label that holds the revision hash on pods and on a DaemonSet's ControllerRevisions."""
+_MALFORMED_PATCH_ERRORS: Final = (LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError)
 
 
 def build_template_restore_patch(owner: Any) -> bytes:
     """Returns the strategic merge patch that restores the owner's current template."""
-    template: dict[str, Any] = msgspec.json.decode(serializer.encode(owner.spec.template))
-    return serializer.encode({"spec": {"template": {**template, "$patch": "replace"}}})
+    return _encode_restore_patch(owner.spec.template)
+
+
+@memoize_recent_calls
+def _encode_restore_patch(template: PodTemplateSpec) -> bytes:
+    fields: dict[str, Any] = msgspec.json.decode(serializer.encode(template))
+    return serializer.encode({"spec": {"template": {**fields, "$patch": "replace"}}})
 
 
 def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
@@ -39,15 +45,20 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
     """
     try:
         return _decode_template_from_patch(bytes(revision.data))
-    except LookupError, TypeError, msgspec.DecodeError, serializer.DecodeError:
+    except _MALFORMED_PATCH_ERRORS:
         raise InvalidObjectError(f"ControllerRevision {revision.metadata.name} has no pod template") from None
 
 
 @memoize(256)
 def _decode_template_from_patch(patch: bytes) -> PodTemplateSpec:
-    """The result is cached, because each reconcile reads all revisions of its object."""
     template = msgspec.json.decode(patch)["spec"]["template"]
     return serializer.decode(PodTemplateSpec, msgspec.json.encode(template))
+
+
+@memoize(256)
+def _decode_template_with_defaults(patch: bytes) -> PodTemplateSpec:
+    """The result is cached, because each reconcile reads all revisions of its object."""
+    return default_pod_template_spec(_decode_template_from_patch(patch))
 
 
 def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
@@ -60,10 +71,10 @@ def matches_owner_template(revision: ControllerRevision, owner: Any, patch: byte
     if bytes(revision.data) == patch:
         return True
     try:
-        restored = replace(owner, spec=replace(owner.spec, template=decode_template(revision)))
-    except InvalidObjectError:
+        restored = _decode_template_with_defaults(bytes(revision.data))
+    except _MALFORMED_PATCH_ERRORS:
         return False
-    return bool(apply_defaults(restored).spec.template == owner.spec.template)
+    return bool(restored == owner.spec.template)
 
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
@@ -90,14 +101,19 @@ def bump_revision_number(revision: ControllerRevision, number: int) -> Controlle
     return revision if revision.revision >= number else replace(revision, revision=number)
 
 
+def get_history_limit(owner: Any) -> int:
+    limit: int | None = owner.spec.revision_history_limit
+    return 10 if limit is None else limit
+
+
 def find_revisions_to_delete(
-    owner: Any, old: Sequence[ControllerRevision], live: Collection[str]
+    owner: Any, old: Sequence[ControllerRevision], hashes: Iterable[str]
 ) -> list[ControllerRevision]:
-    """Returns the revisions beyond the history limit, oldest first. Revisions whose hash is in ``live`` are kept."""
-    limit = owner.spec.revision_history_limit
-    excess = len(old) - (10 if limit is None else limit)
+    """Returns the revisions beyond the history limit, oldest first. Revisions with one of the ``hashes`` are kept."""
+    excess = len(old) - get_history_limit(owner)
     if excess <= 0:
         return []
+    live = set(hashes)
     dead = [each for each in old if each.metadata.labels.get(HASH_LABEL) not in live]
     return sorted(dead, key=lambda each: each.revision)[:excess]
 

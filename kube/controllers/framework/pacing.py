@@ -2,11 +2,13 @@
 reconciling after every pod change would take quadratic time. Changes during the delay are batched.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from math import inf
-from typing import Final
+from typing import Any, Final
 
-from kube.controllers.framework.interface import Now, Result
+from msgspec.structs import replace
+
+from kube.controllers.framework.interface import Now, Result, Watch
 
 DELAY_PER_POD: Final = 2e-5
 """After a reconcile, the next reconcile of the same object is delayed by this many seconds per pod scanned."""
@@ -26,6 +28,28 @@ class ReconcileThrottle:
         self._pace = pace
         self._longest = longest
         self._delays: dict[str, tuple[float, int | str]] = {}
+        self._requeued: set[str] = set()
+        """The keys that are already enqueued for the end of their delay."""
+
+    def throttle_watch(self, watch: Watch[Any], enqueue_after: Callable[[str, float], None]) -> Watch[Any]:
+        """Returns a watch that enqueues a throttled key once, for the end of its delay, so that no worker starts
+        only to postpone it. Use it for the pods, whose changes never cancel a delay.
+        """
+        keys = watch.keys
+        assert keys is not None
+
+        def list_unthrottled_keys(old: Any, new: Any) -> list[str]:
+            unthrottled = []
+            for key in keys(old, new):
+                left = self._delays[key][0] - self._monotonic() if key in self._delays else 0.0
+                if left <= 0:
+                    unthrottled.append(key)
+                elif key not in self._requeued:
+                    self._requeued.add(key)
+                    enqueue_after(key, left)
+            return unthrottled
+
+        return replace(watch, keys=list_unthrottled_keys)
 
     def defer_if_throttled(self, key: str, version: int | str) -> Result | None:
         """If the work queue key is being throttled, returns a Result that postpones its reconcile. Otherwise
@@ -33,10 +57,14 @@ class ReconcileThrottle:
         """
         until, seen = self._delays.get(key, (0.0, -1))
         left = until - self._monotonic() if seen == version else 0.0
-        return Result(left, deferred=True) if left > 0 else None
+        if left <= 0:
+            return None
+        self._requeued.add(key)
+        return Result(left, deferred=True)
 
     def set_reconcile_delay(self, key: str, version: int | str, seconds: float) -> None:
         self._delays[key] = (self._monotonic() + seconds, version)
+        self._requeued.discard(key)
 
     def throttle_by_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
         """Delays the key's next reconcile in proportion to the ``count`` of pods scanned.
@@ -54,3 +82,4 @@ class ReconcileThrottle:
 
     def forget(self, key: str) -> None:
         self._delays.pop(key, None)
+        self._requeued.discard(key)

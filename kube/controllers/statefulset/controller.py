@@ -15,15 +15,19 @@ from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.dependents import OwnerKeyMapper
-from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_event_handler
+from kube.controllers.framework.dependents import OwnerKeyMapper, changes_replica_state
+from kube.controllers.framework.history import (
+    RevisionHistory,
+    decode_template,
+    get_history_limit,
+    make_revision_event_handler,
+)
 from kube.controllers.framework.interface import (
     Environment,
     Result,
     Watch,
     delete,
     describe_keys_missing_from_cache,
-    own_key,
 )
 from kube.controllers.framework.ownership import (
     INDEXES,
@@ -34,12 +38,15 @@ from kube.controllers.framework.ownership import (
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, slow_start_batch_sizes
 from kube.controllers.framework.replacement import ReplacementBackoff, failed_before_running, shortest_delay
+from kube.controllers.framework.status_writer import StatusWriter
 from kube.controllers.statefulset.identity import (
     build_pod,
     build_pvcs,
     get_ordinal,
     has_identity_label,
+    is_named_after,
     pvc_name,
+    split_pod_name,
     with_identity_labels,
 )
 from kube.controllers.statefulset.plan import (
@@ -85,6 +92,7 @@ class StatefulSetController:
         revisions = environment.listers.lister(ControllerRevision)
         self._history = RevisionHistory(environment.client, self._refs, revisions, REVISION_HASH)
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
+        self._statuses = StatusWriter(environment.client)
         self._replacements = ReplacementBackoff(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
         """The pods that were evicted before they ran, by StatefulSet key. They are remembered here, because
@@ -93,17 +101,26 @@ class StatefulSetController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         observe = partial(OwnerKeyMapper, "StatefulSet", "apps", self._sets, parse_owner_selector)
+        pods = partial(self._owner_keys_for_pod_change, observe())
         return (
-            Watch(StatefulSet, own_key, SELECTOR_INDEX),
-            Watch(Pod, partial(self._owner_keys_for_pod_change, observe()), INDEXES),
+            Watch(StatefulSet, self._queue_keys_for_set_change, SELECTOR_INDEX),
+            self._pacing.throttle_watch(Watch(Pod, pods, INDEXES), self._environment.enqueue_after),
             Watch(ControllerRevision, make_revision_event_handler(observe()), INDEXES),
             Watch(PersistentVolumeClaim, self._queue_keys_for_pvc_change),
         )
+
+    def _queue_keys_for_set_change(self, old: StatefulSet | None, new: StatefulSet | None) -> Iterable[str]:
+        keys = self._statuses.queue_key_unless_own_write(old, new)
+        if old is not None and new is not None and old.status.current_revision != new.status.current_revision:
+            return (meta_namespace_key(new),)  # the previous revision may have to be deleted now
+        return keys
 
     def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """Returns the keys of the StatefulSets to reconcile after a pod change."""
+        if old is not None and new is not None and not changes_replica_state(old, new):
+            return ()
         found = tuple(observe(old, new))
         if new is not None:
             return found
@@ -139,7 +156,7 @@ class StatefulSetController:
 
     def differences(self) -> Iterable[str]:
         return describe_keys_missing_from_cache(
-            (*self._pacing, *self._replacements, *self._evicted), self._sets
+            (*self._pacing, *self._statuses, *self._replacements, *self._evicted), self._sets
         )
 
     async def reconcile(self, key: str) -> Result:
@@ -169,17 +186,9 @@ class StatefulSetController:
         revisions = {each.metadata.name: each for each in (*old, *surplus, update)}
         current = revisions.get(stateful_set.status.current_revision, update)
         pods = await self._refs.claim(
-            stateful_set,
-            selector,
-            self._pods,
-            Pod,
-            is_member=lambda pod: get_ordinal(stateful_set, pod) is not None,
+            stateful_set, selector, self._pods, Pod, is_member=partial(is_named_after, stateful_set)
         )
-        numbered: dict[int, Pod] = {}
-        for pod in pods:
-            ordinal = get_ordinal(stateful_set, pod)
-            assert ordinal is not None
-            numbered[ordinal] = pod
+        numbered = {split_pod_name(pod.metadata.name)[1]: pod for pod in pods}
         view = StatefulSetSnapshot(
             stateful_set, numbered, current.metadata.name, update.metadata.name, self._environment.now()
         )
@@ -190,12 +199,10 @@ class StatefulSetController:
         self._pacing.throttle_by_pod_count(key, stateful_set.metadata.generation, len(pods))
         status = calculate_status(view, revised)
         if status != replace(stateful_set.status, conditions=()):
-            await self._client.update_status(replace(stateful_set, status=status))
+            await self._statuses.write(stateful_set, status)
         if error is not None:
             raise error
-        await self._delete_old_revisions(
-            stateful_set, (*old, *surplus), {view.current, view.update, *map(get_pod_revision, pods)}
-        )
+        await self._delete_old_revisions(view, (*old, *surplus), pods)
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
@@ -214,14 +221,17 @@ class StatefulSetController:
         return shortest_delay(*(wait or None for wait in waits.values()))
 
     async def _delete_old_revisions(
-        self, stateful_set: StatefulSet, old: Iterable[ControllerRevision], live: set[str]
+        self, view: StatefulSetSnapshot, old: Sequence[ControllerRevision], pods: Iterable[Pod]
     ) -> None:
         """Deletes unused revisions beyond the history limit, oldest first."""
-        limit = stateful_set.spec.revision_history_limit
+        limit = get_history_limit(view.stateful_set)
+        if len(old) <= limit:
+            return
+        live = {view.current, view.update, *map(get_pod_revision, pods)}
         unused = sorted(
             (each for each in old if each.metadata.name not in live), key=lambda each: each.revision
         )
-        for each in unused[: max(0, len(unused) - (10 if limit is None else limit))]:
+        for each in unused[: max(0, len(unused) - limit)]:
             await delete(self._client, each)
 
     # Pods
@@ -238,8 +248,7 @@ class StatefulSetController:
             calls.append(partial(self._create_pod, stateful_set, pod, ordinal))
         calls += [
             partial(self._repair_pod, stateful_set, pod)
-            for pod in step.keep
-            if self._pod_needs_repair(stateful_set, pod)
+            for pod in self._find_pods_to_repair(stateful_set, step.keep)
         ]
         calls += [partial(self._update_pvc_owners, stateful_set, pod) for pod in step.scaled_down]
         error = await self._run_in_slow_start_batches(calls)
@@ -291,18 +300,20 @@ class StatefulSetController:
                 raise
         self._record_event("Delete", stateful_set, f"Pod {pod.metadata.name}", None)
 
-    def _pod_needs_repair(self, stateful_set: StatefulSet, pod: Pod) -> bool:
-        """Returns whether the pod lacks an identity label, lacks a PVC, or has a PVC with the wrong
-        owners.
-        """
-        if not has_identity_label(pod):
-            return True
-        is_pending = pod.status.phase == "Pending"
+    def _find_pods_to_repair(self, stateful_set: StatefulSet, pods: Iterable[Pod]) -> list[Pod]:
+        """Returns the pods that lack an identity label, lack a PVC, or have a PVC with the wrong owners."""
         is_settled = stateful_set.status.observed_generation == stateful_set.metadata.generation
-        if is_settled and not is_pending and not policy_deletes_pvcs(stateful_set):
-            return False
+        checks_all = not is_settled or policy_deletes_pvcs(stateful_set)
+        return [
+            pod
+            for pod in pods
+            if not has_identity_label(pod)
+            or ((checks_all or pod.status.phase == "Pending") and self._pvcs_need_repair(stateful_set, pod))
+        ]
+
+    def _pvcs_need_repair(self, stateful_set: StatefulSet, pod: Pod) -> bool:
         held = self._get_pod_pvcs(stateful_set, pod)
-        return (None in held and is_pending) or any(
+        return (None in held and pod.status.phase == "Pending") or any(
             claim is not None
             and desired_owner_references(claim, stateful_set, pod) != claim.metadata.owner_references
             for claim in held

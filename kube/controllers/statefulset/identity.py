@@ -16,6 +16,7 @@ from kube.api.types.core_v1 import (
     Volume,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
+from kube.base.cache import memoize
 from kube.controllers.framework.history import HASH_LABEL
 from kube.controllers.framework.pod_control import pod_from_template
 
@@ -24,11 +25,21 @@ POD_INDEX: Final = "apps.kubernetes.io/pod-index"
 MAX_ORDINAL_DIGITS: Final = 9
 
 
+@memoize(16384)
+def split_pod_name(name: str) -> tuple[str, int]:
+    """Returns the StatefulSet's name and the ordinal, or ``("", -1)`` if the name does not end in a number."""
+    parent, _, digits = name.rpartition("-")
+    is_number = digits.isascii() and digits.isdecimal() and len(digits) <= MAX_ORDINAL_DIGITS
+    return (parent, int(digits)) if is_number else ("", -1)
+
+
+def is_named_after(stateful_set: StatefulSet, pod: Pod) -> bool:
+    return split_pod_name(pod.metadata.name)[0] == stateful_set.metadata.name
+
+
 def get_ordinal(stateful_set: StatefulSet, pod: Pod) -> int | None:
     """Returns the pod's ordinal, or None if its name is not the StatefulSet's name followed by a number."""
-    parent, _, digits = pod.metadata.name.rpartition("-")
-    is_number = digits.isascii() and digits.isdecimal() and len(digits) <= MAX_ORDINAL_DIGITS
-    return int(digits) if parent == stateful_set.metadata.name and is_number else None
+    return split_pod_name(pod.metadata.name)[1] if is_named_after(stateful_set, pod) else None
 
 
 def desired_ordinals(stateful_set: StatefulSet) -> range:

@@ -165,6 +165,7 @@ def calculate_status(view: StatefulSetSnapshot, revised: int) -> StatefulSetStat
     live = [get_pod_revision(pod) for pod in pods if pod.metadata.deletion_timestamp is None]
     ready = [pod for pod in pods if pod.status.phase == "Running" and is_pod_ready(pod)]
     min_ready = view.stateful_set.spec.min_ready_seconds
+    available = [pod for pod in ready if is_pod_available(pod, min_ready, view.now)] if min_ready else ready
     old, wanted = view.stateful_set.status, len(desired_ordinals(view.stateful_set))
     updated, current = live.count(view.update), live.count(view.current) - revised
     name = view.current
@@ -174,7 +175,7 @@ def calculate_status(view: StatefulSetSnapshot, revised: int) -> StatefulSetStat
         observed_generation=view.stateful_set.metadata.generation,
         replicas=len(pods),
         ready_replicas=len(ready),
-        available_replicas=sum(is_pod_available(pod, min_ready, view.now) for pod in ready),
+        available_replicas=len(available),
         current_replicas=current,
         updated_replicas=updated,
         current_revision=name,
@@ -186,6 +187,8 @@ def calculate_status(view: StatefulSetSnapshot, revised: int) -> StatefulSetStat
 def seconds_until_available(view: StatefulSetSnapshot) -> float | None:
     """Returns the seconds until the next ready pod becomes available, or None if no pod is waiting."""
     min_ready = view.stateful_set.spec.min_ready_seconds
+    if not min_ready:
+        return None
     waits = []
     for pod in view.pods.values():
         if not is_pod_available(pod, min_ready, view.now):

@@ -144,6 +144,7 @@ async def test_a_budget_of_many_pods_pauses_between_two_syncs():
         listers=SimpleNamespace(lister=listers.__getitem__),
         now=clock.now,
         monotonic=clock.monotonic,
+        enqueue_after=None,
     )
     controller, key = DisruptionController(environment), meta_namespace_key(budget())
     await controller.reconcile(key)

@@ -141,7 +141,7 @@ def test_a_set_is_requeued_when_a_name_that_it_needs_is_free():
     )
     listers = SimpleNamespace(lister=lambda _: sets)
     controller = StatefulSetController(
-        SimpleNamespace(client=None, listers=listers, gather=None, monotonic=None)
+        SimpleNamespace(client=None, listers=listers, gather=None, monotonic=None, enqueue_after=None)
     )
     (of_pods,) = (watch.keys for watch in controller.watches() if watch.kind is Pod)
     pod = Pod(metadata=meta("web-0", labels={"app": "db"}))
