@@ -61,6 +61,12 @@ def test_readiness_counts_without_a_transition_time(name):
     assert stepper.put(vary(member, status=pod("").status)) == [KEY]
 
 
+def test_a_budget_ignores_the_readiness_of_a_terminating_pod():
+    stepper, member = start("disruption")
+    stepper.put(terminating(member))
+    assert stepper.put(vary(terminating(member), status=pod("", ready=False).status)) == []
+
+
 def test_any_change_of_a_pod_makes_a_budget_read_the_scale_that_it_needs():
     stepper, member = start("disruption")
     stepper.put(vary(OWNERS["disruption"], spec={"min_available": "50%"}))

@@ -209,7 +209,7 @@ def _changes_pod_counts(old: Pod, new: Pod) -> bool:
     return (
         old.metadata.labels != new.metadata.labels
         or old.metadata.deletion_timestamp != new.metadata.deletion_timestamp
-        or is_pod_ready(old) != is_pod_ready(new)
+        or (new.metadata.deletion_timestamp is None and is_pod_ready(old) != is_pod_ready(new))
     )
 
 
