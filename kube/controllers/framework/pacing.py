@@ -58,6 +58,7 @@ class ReconcileThrottle:
         until, seen = self._delays.get(key, (0.0, -1))
         left = until - self._monotonic() if seen == version else 0.0
         if left <= 0:
+            self._requeued.discard(key)  # this reconcile may have used up that entry of the queue
             return None
         self._requeued.add(key)
         return Result(left, deferred=True)

@@ -45,3 +45,14 @@ def test_a_watch_leaves_a_key_to_the_reconcile_that_has_postponed_it():
     assert keys(None, None) == []
     pacing.forget("large")
     assert keys(None, None) == ["large"]
+
+
+def test_a_change_during_a_reconcile_that_ended_a_delay_early_is_enqueued_again():
+    pacing, later = ReconcileThrottle(FakeClock().monotonic), []
+    watch = Watch(Pod, lambda _old, _new: ("large",))
+    keys = pacing.throttle_watch(watch, lambda *delayed: later.append(delayed)).keys
+    pacing.set_reconcile_delay("large", 1, 3)
+    keys(None, None)
+    assert pacing.defer_if_throttled("large", 2) is None
+    keys(None, None)
+    assert later == [("large", 3)] * 2
