@@ -96,7 +96,7 @@ def to_whole_seconds(given: Any, what: str) -> Any:
 def convert_duration_fields(options: Struct, *names: str, whole: tuple[str, ...] = ()) -> None:
     """Converts fields of the types ``Seconds`` and ``WholeSeconds``. Raises ValueError."""
     for name in (*names, *whole):
-        if isinstance(given := getattr(options, name), str | timedelta) and given != "":
+        if isinstance(given := getattr(options, name), (str, timedelta)) and given != "":
             force_setattr(options, name, (to_whole_seconds if name in whole else to_seconds)(given, name))
 
 

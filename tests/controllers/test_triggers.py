@@ -10,6 +10,7 @@ from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import PersistentVolumeClaimCondition
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.controllers.framework.history import build_template_restore_patch, new_revision
+from kube.controllers.volume.binding import set_provisioner_annotations
 from kube.controllers.volume.local_path_provisioner import PROVISIONER
 from kube.controllers.volume.protection import CLAIM_FINALIZER
 from tests.controllers.daemonset.test_core import daemon_set, node
@@ -170,3 +171,11 @@ def test_the_status_bound_is_checked_if_the_binding_is_incomplete(volumes, held)
 def test_a_deleted_pod_triggers_the_protection_of_a_bound_or_deleted_pvc(held, keys):
     only = user("web", "data")
     assert Stepper(PROTECTION, held, only).remove(only) == keys
+
+
+def test_the_binder_ignores_only_its_own_request_for_a_volume():
+    asked = set_provisioner_annotations(claim(), PROVISIONER)
+    stepper = Stepper(BINDER, claim())
+    assert stepper.put(asked) == []
+    assert stepper.put(set_provisioner_annotations(asked, "example.com/other")) == [PVC_KEY]
+    assert Stepper(BINDER, claim()).put(vary(asked, spec={"access_modes": (RWX,)})) == [PVC_KEY]

@@ -10,7 +10,7 @@ from kube.api.helpers.pods import DISRUPTION_TARGET
 from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, PodTemplateSpec
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
-from kube.apimachinery.meta.accessor import has_condition
+from kube.apimachinery.meta.accessor import has_condition, is_controlled_by
 from kube.client.cache.by_selector import SELECTOR_INDEX
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
@@ -197,13 +197,24 @@ class StatefulSetController:
         wait = self._apply_replacement_backoff(key, step)
         revised, error = await self._apply_plan(view, step, templates)
         self._pacing.throttle_by_pod_count(key, stateful_set.metadata.generation, len(pods))
-        status = calculate_status(view, revised)
+        created = self._find_created_pods(stateful_set, step.create)
+        status = calculate_status(replace(view, pods=numbered | created), revised)
         if status != replace(stateful_set.status, conditions=()):
             await self._statuses.write(stateful_set, status)
         if error is not None:
             raise error
         await self._delete_old_revisions(view, (*old, *surplus), pods)
         return shortest_delay(wait, seconds_until_available(view))
+
+    def _find_created_pods(self, stateful_set: StatefulSet, ordinals: Iterable[int]) -> dict[int, Pod]:
+        """The status counts these at once. Otherwise it would be outdated when it is written."""
+        meta = stateful_set.metadata
+        return {
+            ordinal: pod
+            for ordinal in ordinals
+            if (pod := self._pods.get(meta.namespace, f"{meta.name}-{ordinal}")) is not None
+            and is_controlled_by(pod, stateful_set)
+        }
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
         """Removes the pod replacements that must still wait from the plan. Returns the shortest wait in

@@ -13,6 +13,7 @@ from kube.api.helpers.volumes import (
     FAILED,
     PENDING,
     RELEASED,
+    STORAGE_PROVISIONER,
     get_pvc_storage_class_name,
     has_same_volume_mode,
     is_bound_to,
@@ -65,6 +66,14 @@ def _has_same_binding_request(old: PersistentVolumeClaim, new: PersistentVolumeC
     return old.spec == new.spec and old.metadata.annotations == new.metadata.annotations
 
 
+def _only_asks_provisioner(old: PersistentVolumeClaim, new: PersistentVolumeClaim) -> bool:
+    """Returns whether the change is this controller's request for a volume, after which it can only wait."""
+    provisioner = new.metadata.annotations.get(STORAGE_PROVISIONER)
+    if not provisioner or new.spec.volume_name or STORAGE_PROVISIONER in old.metadata.annotations:
+        return False
+    return _has_same_binding_request(set_provisioner_annotations(old, provisioner), new)
+
+
 def _claim_key(volume: PersistentVolume) -> tuple[str, ...]:
     reference = volume.spec.claim_ref
     return () if reference is None else (object_key(reference.namespace, reference.name),)
@@ -113,6 +122,8 @@ class PersistentVolumeController:
         (key,) = own_key(old, new)
         if new is None:
             return [volume.metadata.name for volume in self._volumes.by_index(OF_CLAIM, key)]
+        if old is not None and _only_asks_provisioner(old, new):
+            return ()
         is_status_update = old is not None and _has_same_binding_request(old, new)
         return () if is_status_update and self._has_status_of_bound_claim(new) else (key,)
 

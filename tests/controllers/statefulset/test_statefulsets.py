@@ -147,3 +147,17 @@ def test_a_set_is_requeued_when_a_name_that_it_needs_is_free():
     pod = Pod(metadata=meta("web-0", labels={"app": "db"}))
     assert list(of_pods(pod, None)) == ["default/web"]
     assert list(of_pods(replace(pod, metadata=meta("db-0")), None)) == []
+
+
+async def test_the_status_counts_a_pod_in_the_reconcile_that_creates_it():
+    async with Cluster(nodes=2) as cluster:
+        seen = []
+        async with cluster.client.watch(StatefulSet) as events:
+            await cluster.client.create(web(2))
+            async for event in events:
+                status = event.object.status
+                if status.observed_generation:
+                    seen.append((status.replicas, status.ready_replicas or 0))
+                if status.ready_replicas == 2:
+                    break
+        assert seen == [(1, 0), (2, 1), (2, 2)]
