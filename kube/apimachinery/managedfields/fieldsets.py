@@ -27,6 +27,7 @@ EMPTY: Final[FieldSet] = frozenset()
 _SORT_ORDER_BY_PREFIX: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
 SELF_MEMBER_KEY: Final = "."
 _CACHE_SIZE: Final = 1024
+_DECODE_FIELD_TREE: Final = msgspec.json.Decoder(FieldTree).decode
 _MEMORY_PER_ENCODED_BYTE: Final = 8
 """The approximate bytes of memory that a decoded field set takes per byte of ``fieldsV1`` JSON."""
 
@@ -111,7 +112,7 @@ def _intern_raw(data: bytes) -> msgspec.Raw:
 @memoize(_CACHE_SIZE, 8 << 20, lambda tree: _MEMORY_PER_ENCODED_BYTE * len(_ENCODE(tree)))
 def decode_field_tree(data: bytes) -> FieldTree:
     """The result is shared, so it must not be changed. Raises DecodeError."""
-    return msgspec.json.decode(data, type=FieldTree)
+    return _DECODE_FIELD_TREE(data)
 
 
 def add_to_field_tree(tree: FieldTree, added: FieldTree) -> FieldTree:

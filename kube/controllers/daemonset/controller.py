@@ -46,7 +46,7 @@ from kube.controllers.framework.ownership import (
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
 from kube.controllers.framework.replacement import ReplacementBackoff, shortest_delay
-from kube.controllers.framework.status_writer import StatusWriter
+from kube.controllers.framework.status_writer import OwnStatusWriter
 
 FAILED_BACKOFF: Final = Backoff(initial=1.0, cap=900.0)
 """The backoff between deletions of failed pods on one node. Without it, a kubelet that rejects every new pod
@@ -70,7 +70,7 @@ class DaemonSetController:
         revisions = environment.listers.lister(ControllerRevision)
         self._history = history.RevisionHistory(environment.client, self._refs, revisions)
         self._pacing = ReconcileThrottle(environment.monotonic)
-        self._statuses = StatusWriter(environment.client)
+        self._statuses = OwnStatusWriter(environment.client)
         self._replacements = ReplacementBackoff(environment.monotonic, FAILED_BACKOFF)
 
     def watches(self) -> Sequence[Watch[Any]]:

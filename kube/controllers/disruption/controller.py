@@ -34,7 +34,7 @@ from kube.controllers.framework.interface import (
     describe_keys_missing_from_cache,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
-from kube.controllers.framework.status_writer import StatusWriter
+from kube.controllers.framework.status_writer import OwnStatusWriter
 
 STALE_POD_PREFIX: Final = "~"
 """The work queue key prefix for pods whose DisruptionTarget condition may become stale."""
@@ -60,7 +60,7 @@ class DisruptionController:
         self._pods = environment.listers.lister(Pod)
         self._scale = ExpectedScaleFinder(environment.listers, environment.client)
         self._pacing = ReconcileThrottle(environment.monotonic)
-        self._statuses = StatusWriter(environment.client)
+        self._statuses = OwnStatusWriter(environment.client)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (

@@ -10,7 +10,7 @@ from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import own_key
 
 
-class StatusWriter:
+class OwnStatusWriter:
     """Writes the status of objects whose generation changes with their spec."""
 
     def __init__(self, client: TypedClient) -> None:

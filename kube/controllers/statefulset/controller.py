@@ -38,7 +38,7 @@ from kube.controllers.framework.ownership import (
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, slow_start_batch_sizes
 from kube.controllers.framework.replacement import ReplacementBackoff, failed_before_running, shortest_delay
-from kube.controllers.framework.status_writer import StatusWriter
+from kube.controllers.framework.status_writer import OwnStatusWriter
 from kube.controllers.statefulset.identity import (
     build_pod,
     build_pvcs,
@@ -92,7 +92,7 @@ class StatefulSetController:
         revisions = environment.listers.lister(ControllerRevision)
         self._history = RevisionHistory(environment.client, self._refs, revisions, REVISION_HASH)
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
-        self._statuses = StatusWriter(environment.client)
+        self._statuses = OwnStatusWriter(environment.client)
         self._replacements = ReplacementBackoff(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
         """The pods that were evicted before they ran, by StatefulSet key. They are remembered here, because

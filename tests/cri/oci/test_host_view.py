@@ -118,7 +118,7 @@ async def test_a_volume_at_tmp_uncovers_nothing_beside_a_program_in_tmp(home: Pa
 
 async def test_installations_in_the_home_directory_work(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(home / ".cargo/bin/plain", "#!/bin/sh\necho plain")
-    write(home / ".pyenv/shims/shim", f"#!/bin/sh\ncat {write(home / '.pyenv/versions/1/data', 'shim')}")
+    write(home / ".rbenv/shims/shim", f"#!/bin/sh\ncat {write(home / '.rbenv/versions/1/data', 'shim')}")
     tool = home / ".local/share/pipx/tool-1"
     write(tool / "bin/linked", f"#!/bin/sh\ncat {write(tool / 'lib/data', 'linked')}")
     tool.with_name("tool").symlink_to(tool.name)
@@ -130,7 +130,7 @@ async def test_installations_in_the_home_directory_work(home: Path, monkeypatch:
         home / "scripts/main.sh", f"plain; shim; linked; cat {editable} ${{0%/*}}/beside; {PRINT_FILES}"
     )
     write(home / "scripts/beside", "beside")
-    folders = [str(home / name) for name in (".cargo/bin", ".pyenv/shims", ".local/bin")]
+    folders = [str(home / name) for name in (".cargo/bin", ".rbenv/shims", ".local/bin")]
     monkeypatch.setenv("PATH", os.pathsep.join((*folders, os.environ["PATH"])))
     async with running(programs=rules(command=["sh", script])) as client:
         found = await read(client, *(home / name for name in CREDENTIALS))
