@@ -226,7 +226,8 @@ def seconds_until_deadline(deployment: Deployment, status: DeploymentStatus, now
     current = find_condition(status.conditions, PROGRESSING)
     if not has_progress_deadline(deployment) or current is None:
         return None
-    if is_rollout_complete(deployment, status) or current.reason == TIMED_OUT:
+    # A finished rollout can't time out any more, even if one of its pods becomes unavailable.
+    if is_rollout_complete(deployment, status) or current.reason in (TIMED_OUT, NEW_REPLICA_SET_AVAILABLE):
         return None
     since = current.last_update_time
     deadline = deployment.spec.progress_deadline_seconds or 0

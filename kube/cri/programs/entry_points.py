@@ -152,7 +152,11 @@ def find_executable(
     if found is None:
         if _is_on_noexec_mount(locate(wanted)):
             raise RuntimeServiceError(f'the program "{name}" can\'t run. {_NOEXEC_ADVICE}')
-        raise RuntimeServiceError(f'the program "{name}" is not found on the host')
+        if Path(wanted).is_absolute() and Path(locate(wanted)).is_file():
+            raise RuntimeServiceError(f'the program "{name}" is not executable: run chmod +x on it')
+        raise RuntimeServiceError(
+            f'the program "{name}" is not found on the host: install it, or give the rule its path or its venv'
+        )
     return str(Path(found).absolute())
 
 

@@ -80,7 +80,7 @@ def _find_program_problem(rule: ImageRule) -> str:
                 lambda path: find_host_path(path, mounts) or path,
             )
         except RuntimeServiceError as error:
-            return f"{error}: install it, or give the rule its path or its venv"
+            return str(error)
     return ""
 
 

@@ -136,9 +136,11 @@ async def test_only_a_writable_extra_mount_changes_the_files_of_the_machine(
     for node in NODES:
         await run_pod(client, node, f"touch /run/mapped/{node}", mapped=str(shell.home / "in-node"))
     await create_pod(client, NODES[0], "true", locked=typed(shell.home / "locked/new", "DirectoryOrCreate"))
-    async with asyncio.timeout(READY):
-        while not any("mapped/new" in each.message for each in await client.list("events")):  # noqa: ASYNC110  # polls the API
-            await asyncio.sleep(0.1)
+    await create_pod(client, NODES[1], "true", data=typed(shell.home / "data", "Directory"))
+    for remedy in ("is read-only, so", "map your machine's with extraMounts"):
+        async with asyncio.timeout(READY):
+            while not any(remedy in each.message for each in await client.list("events")):  # noqa: ASYNC110  # polls the API
+                await asyncio.sleep(0.1)
     assert [each.name for each in (shell.home / "mapped").iterdir()] == [NODES[0]]
 
 

@@ -142,6 +142,7 @@ def test_a_paused_deployment_has_the_paused_condition(paused, before, wanted):
         pytest.param("ReplicaSetUpdated", NOW - 10, 591, id="a-second-after-the-deadline"),
         pytest.param("ReplicaSetUpdated", NOW - 700, 1, id="overdue"),
         pytest.param("ProgressDeadlineExceeded", NOW - 700, None, id="told-already"),
+        pytest.param("NewReplicaSetAvailable", NOW - 700, None, id="a-pod-fails-after-the-rollout"),
     ],
 )
 def test_the_requeue_delay_follows_the_progress_deadline(reason, at, wanted):

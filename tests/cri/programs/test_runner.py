@@ -17,6 +17,7 @@ from kube import Client, Cluster, ImageRule
 from kube.api.types.core_v1 import Event, Pod, PodLogOptions, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import RuntimeServiceError
+from kube.cri.programs.entry_points import find_executable
 from kube.cri.programs.processes.launcher import ACCOUNT_PATH
 from kube.kubelet.volumes import manager as volume_manager
 from kube.sdk.programs.program import PodProgram
@@ -175,6 +176,14 @@ async def test_a_missing_program_is_reported(kube_cluster: Cluster, image: str):
 
     pod = await kube_cluster.client.wait_for(Pod, "web", lambda pod: "/no/such/program" in reason(pod))
     assert "is not found on the host" in reason(pod)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs file modes")
+def test_a_script_without_the_execute_bit_is_not_called_missing(tmp_path):
+    (tmp_path / "start.sh").write_text("#!/bin/sh")
+    for name, remedy in (("./start.sh", "chmod"), ("./other.sh", "install it")):
+        with pytest.raises(RuntimeServiceError, match=remedy):
+            find_executable(name, {}, str(tmp_path))
 
 
 SCRIPT = f"""

@@ -57,7 +57,13 @@ def create_private_files(folder: Path, logs: Path) -> tuple[ExtraMount, ...]:
 async def set_up_host_path_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     assert volume.host_path is not None
     path, read_only = await resolve_host_path(volume.host_path.path, context.extra_mounts, context.run)
-    found = await ensure_host_path(replace(volume.host_path, path=path), context.run)
+    try:
+        found = await ensure_host_path(replace(volume.host_path, path=path), context.run)
+    except ValueError as error:
+        if not any(each.node_path == "/" for each in context.extra_mounts):
+            raise
+        why = str(error).replace(path, volume.host_path.path)
+        raise ValueError(f"{why}. The node has its own files: map your machine's with extraMounts") from None
     # /sys has writable mounts below it. crun 1.8 can't make a file recursively read-only.
     return MountSource(found, read_only=read_only, recursive_read_only=read_only and found.is_dir())
 
@@ -75,9 +81,16 @@ async def resolve_host_path(path: str, mounts: Sequence[ExtraMount], run: Run) -
             return path, False
         mount = max(matching, key=lambda each: len(Path(each.node_path).parts))
         translated = str(mount.host_path / inside.relative_to(mount.node_path))
-        output = await run(
-            "readlink", "-vze" if mount.read_only else "-vzm", "--", mount.host_path, translated
-        )
+        try:
+            output = await run(
+                "readlink", "-vze" if mount.read_only else "-vzm", "--", mount.host_path, translated
+            )
+        except RuntimeServiceError as error:
+            if not mount.read_only:
+                raise
+            raise RuntimeServiceError(
+                f"{mount.node_path} is read-only, so {path} must exist: {error}"
+            ) from None
         top, path, _ = os.fsdecode(output).split("\0")
         if Path(path).is_relative_to(top):
             return translated, mount.read_only
