@@ -77,6 +77,8 @@ class Heartbeats(LoadConnection):
         self._rest = b""
         path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases?watch=1"
         self.send(endpoint.request("GET", path))
+        while not self._times:  # a short run could otherwise end before the first Lease arrives
+            self.receive()
 
     def on_body(self, data: bytes) -> None:
         *events, self._rest = (self._rest + data).split(b"\n")

@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 import hpack
 from httptools import HttpResponseParser
 
+from benchmarks.apiserver.servers import Kubernetes
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
 from benchmarks.store import http2
@@ -229,7 +230,7 @@ def compare_protocols(
         return _send(target, protocol, 64, [("POST", target.pods, target.pod(name)) for name in names])
 
     if options.kubernetes is not None:  # first, because the manager lists all pods
-        manager = options.kubernetes / "kube-controller-manager"
+        manager = Kubernetes.find(options.kubernetes, options.etcd).folder / "kube-controller-manager"
         yield measure(
             "a controller manager's start", lambda each: _start_manager(target, each, manager, kubeconfig)
         )

@@ -220,11 +220,12 @@ async def test_a_volume_at_tmp_hides_the_machines_files_but_not_the_program(kind
         assert await run(write_rule(Path(project), code, kind), nodes, build_job("/tmp")) == "True True"
 
 
-async def test_a_volume_at_tmp_gives_no_way_to_write_to_a_node_in_the_project(containers):
+async def test_a_volume_at_tmp_gives_no_way_to_see_or_change_a_node_in_the_project(containers):
     with TemporaryDirectory(dir="/tmp") as project:
-        code = 'print([fails((each / "mine").touch) for each in Path("data/nodes").glob("*/machine")])'
+        code = 'print(list(Path("data").iterdir()), fails(Path("data/nodes/node-0/machine/mine").touch))'
         settings = containers | {"data_dir": Path(project, "data")}
-        assert await run(write_rule(Path(project), code, "image"), settings, build_job("/tmp")) == "[True]"
+        assert await run(write_rule(Path(project), code, "image"), settings, build_job("/tmp")) == "[] True"
+        assert Path(project, "data/nodes/node-0/machine").is_dir()
 
 
 @pytest.mark.parametrize("files", [[], ["table"]])
