@@ -225,7 +225,7 @@ async def test_a_volume_at_tmp_gives_no_way_to_see_or_change_a_node_in_the_proje
         code = 'print(list(Path("data").iterdir()), fails(Path("data/nodes/node-0/machine/mine").touch))'
         settings = containers | {"data_dir": Path(project, "data")}
         assert await run(write_rule(Path(project), code, "image"), settings, build_job("/tmp")) == "[] True"
-        assert Path(project, "data/nodes/node-0/machine").is_dir()
+        assert Path(project, "data/nodes/node-0/machine").is_dir()  # noqa: ASYNC240  # the cluster has stopped
 
 
 @pytest.mark.parametrize("files", [[], ["table"]])
