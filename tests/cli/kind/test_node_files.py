@@ -13,8 +13,9 @@ from kube import Client
 from tests.cli.kind.harness import Shell
 from tests.cri.gate import refuse
 from tests.e2e.harness import READY
+from tests.platforms import needs
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs containers")
+pytestmark = needs.namespaces
 CONFIG = """
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4

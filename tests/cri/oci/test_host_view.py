@@ -1,7 +1,6 @@
 """What a container sees of the host's files. Every secret here is a decoy in a home directory of the test."""
 
 import os
-import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -11,9 +10,10 @@ import pytest
 import kube
 from kube import Client
 from tests.cri.oci.test_host_images import create, output, running
+from tests.platforms import needs
 from tests.platforms.home import set_home
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs containers")
+pytestmark = needs.namespaces
 CREDENTIALS = (".ssh/id", ".netrc", ".cargo/credentials.toml", ".local/share/keyring", "other/.env")
 PRINT_FILES = 'for file; do cat "$file" 2>/dev/null; done; true'
 

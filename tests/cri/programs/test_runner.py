@@ -178,7 +178,7 @@ async def test_a_missing_program_is_reported(kube_cluster: Cluster, image: str):
     assert "is not found on the host" in reason(pod)
 
 
-@pytest.mark.skipif(sys.platform == "win32", reason="needs file modes")
+@needs.file_modes
 def test_a_script_without_the_execute_bit_is_not_called_missing(tmp_path):
     (tmp_path / "start.sh").write_text("#!/bin/sh")
     for name, remedy in (("./start.sh", "chmod"), ("./other.sh", "install it")):
