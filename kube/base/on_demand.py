@@ -34,7 +34,8 @@ def import_packages(names: tuple[str, ...]) -> None:
 
     for name in names:
         # If an extra is not installed, or a module is for another platform, the feature that needs it says so.
-        with suppress(ImportError):
+        # A module for another platform asserts that first, and then uses what this one lacks.
+        with suppress(ImportError, AssertionError, AttributeError):
             module = import_module(name)
             if name.startswith("kube.") and hasattr(module, "__path__"):
                 import_packages(tuple(each.name for each in iter_modules(module.__path__, f"{name}.")))

@@ -1,7 +1,10 @@
 """A cluster in a thread, and the blocking methods that are derived from the asynchronous ones."""
 
 import inspect
+import os
 import socket
+import subprocess
+import sys
 import threading
 from contextlib import ExitStack
 from pathlib import Path
@@ -11,6 +14,7 @@ import pytest
 from kube import ApiError, Client, Cluster, ListenError, load_kubeconfig
 from kube.api.types.core_v1 import ConfigMap, Node
 from kube.testing import BlockingClient, KubeServer, cluster_in_thread
+from tests.platforms import needs
 
 BARE = {"nodes": 0, "controllers": (), "scheduler": False}
 SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
@@ -95,3 +99,18 @@ def test_the_server_closes_port_forwards_that_are_open_when_it_stops(caplog):
             for port in (80, 81):
                 outer.enter_context(server.client.port_forward("web", port))
         assert not [record for record in caplog.records if record.name == "asyncio"]
+
+
+@needs.proc
+@pytest.mark.long
+@pytest.mark.parametrize("flags", [(), ("-O",)])
+def test_a_server_starts_where_the_modules_of_real_nodes_cannot_be_imported(flags: tuple[str, ...]) -> None:
+    program = """
+import sys
+from kube.testing import KubeServer
+with KubeServer(nodes=2) as server:
+    print(len(server.client.list("nodes")), eval("sys.platform", {"sys": sys, "__name__": "kube"}))
+"""
+    variables = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[1] / "platforms/macos")}
+    found = subprocess.check_output((sys.executable, *flags, "-c", program), env=variables, text=True)
+    assert found == "2 darwin\n"

@@ -2,10 +2,14 @@
 
 import json
 import os
+import sys
 from contextlib import aclosing, asynccontextmanager
 
 import pytest
 import pytest_asyncio
+
+if sys.platform != "linux":
+    pytest.skip("real nodes need Linux", allow_module_level=True)
 
 from kube import Cluster
 from kube.actors.network.host_routes import HOST

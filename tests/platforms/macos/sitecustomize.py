@@ -37,5 +37,7 @@ with suppress(ImportError):  # on macOS, psutil needs no /proc
     psutil.PROCFS_PATH = "/sys/proc"
 
 sys.__class__ = System
-del os.pidfd_open, os.posix_fallocate, os.sched_getaffinity, os.sched_setaffinity
+for name in ("pidfd_open", "posix_fallocate", "sched_getaffinity", "sched_setaffinity"):
+    vars(os).pop(name, None)  # not every build of Python for Linux has them all
+os.process_cpu_count = os.cpu_count
 fcntl.F_FULLFSYNC = 51  # Linux rejects it, as some file systems of macOS do

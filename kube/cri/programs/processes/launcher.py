@@ -191,7 +191,6 @@ def _enter_new_mount_namespace() -> None:
 
 def _unshare_with_all_ids() -> None:
     """Keeps root's rights over other users. Only a process outside of the namespace may map their IDs."""
-    assert sys.platform == "linux"
     reading, writing = os.pipe()
     helper = os.fork()
     if not helper:
