@@ -1,6 +1,6 @@
 """Tracks one container: its saved record, its termination, and the exit code from conmon."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -16,12 +16,15 @@ from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
 from kube.cri.oci.conmon import ConmonExitWatcher
 from kube.cri.oci.engine import OciRuntimeCli
+from kube.cri.oci.host_view import explain_hidden_file
 from kube.cri.oci.records import ContainerRecord
 
 _KILL_SECONDS: Final = 120.0
 """The seconds to wait for a container to exit after SIGKILL. A killed process can stay blocked on I/O, for
 example on an unreachable network disk.
 """
+_LAST_OWN_EXIT_CODE: Final = 128
+"""Higher codes stand for signals."""
 _LOG: Final = get_logger(__name__)
 
 
@@ -45,6 +48,8 @@ class Container:
         self._tasks = tasks
         self._on_exit = on_exit
         self._watch: ConmonExitWatcher | None = None
+        self.visibility: Mapping[str, bool] = {}
+        """Whether the container sees each of the host's paths, if it runs a program of the host."""
         self.has_stop_signal = False
         self._is_terminated = False
         self.exited = asyncio.Event()
@@ -90,7 +95,11 @@ class Container:
         if self._is_terminated and code == KILLED_EXIT_CODE:
             code = TERMINATED_EXIT_CODE
         is_oom = bool(cgroup) and cgroups.count_oom_kills(cgroup) > 0
-        self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", at=at)
+        message = ""
+        if self.visibility and 0 < code <= _LAST_OWN_EXIT_CODE:
+            log, working_dir = Path(self.record.status.log_path), self.record.process["cwd"]
+            message = explain_hidden_file(log, working_dir, self.visibility)
+        self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", message, at)
         return True
 
     async def _kill_container_after_conmon_died(self) -> None:

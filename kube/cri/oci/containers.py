@@ -165,6 +165,7 @@ class OciContainerManager:
         container_id = self._new_id()
         folder = self.folder / container_id
         target = config.linux.security_context.namespace_options.target_id
+        visibility: dict[str, bool] = {}
         try:
             with translate_os_errors():
                 folder.mkdir(mode=0o700)
@@ -181,7 +182,7 @@ class OciContainerManager:
                     else:
                         env = tuple(f"{name}={value}" for name, value in config.envs)
                         program = ImageConfig(env=env, working_dir=config.working_dir)
-                    config = await host_images.mount_host_rootfs(
+                    config, visibility = await host_images.mount_host_rootfs(
                         self._machine, folder, config, program, image.program_files
                     )
                 elif users is None:
@@ -206,7 +207,7 @@ class OciContainerManager:
             undo = self._roll_back_creation(container_id, self._engines[sandbox.handler])
             await self._tasks.start(undo, name=f"undo {container_id}")
             raise
-        self._add_container(record)
+        self._add_container(record).visibility = visibility
         return container_id
 
     async def _roll_back_creation(self, container_id: str, engine: OciRuntimeCli) -> None:

@@ -119,9 +119,9 @@ async def mount_host_rootfs(
     config: ContainerConfig,
     image: ImageConfig,
     needed: Sequence[str],
-) -> ContainerConfig:
+) -> tuple[ContainerConfig, dict[str, bool]]:
     """Mounts the host's files at the bundle's ``rootfs`` directory. Private directories show only what is ``needed``.
-    Returns the config with its final mounts. Raises RuntimeServiceError.
+    Returns the config with its final mounts, and whether the container sees each path. Raises RuntimeServiceError.
     """
     # These mounts put the program back over a volume at /tmp. They must not bring hidden files along.
     points = {Path(each.container_path) for each in config.mounts}.intersection(list_temporary_dirs())
@@ -161,7 +161,8 @@ async def mount_host_rootfs(
     mounts = (
         replace(each, host_path=copies.get(each.container_path, each.host_path)) for each in config.mounts
     )
-    return replace(config, mounts=tuple(mounts))
+    mounted = dict.fromkeys((each.container_path for each in config.mounts), True)
+    return replace(config, mounts=tuple(mounts)), visibility | {host_root.HOME: False} | mounted
 
 
 async def refresh_host_files(machine: NodeLinuxNamespaces) -> None:

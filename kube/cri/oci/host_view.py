@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.private_files import SECRET_PATHS
+from kube.cri.oci.host_root import HOME
 from kube.cri.programs.entry_points import (
     build_base_environment,
     build_entry_point,
@@ -26,6 +27,8 @@ _HIDDEN_BESIDE_CODE: Final = (".*", "kube-*", "member-*")
 """What stays hidden in a home, temporary or data directory that is itself the program's directory."""
 _EDITABLE_INSTALL_FILES: Final = ("*.pth", "__editable__*.py")
 _EDITABLE_PATH_PATTERN: Final = re.compile(r"(?m)(?:^|(?<='))/[^'\n]+")
+_LOG_TAIL_BYTES: Final = 4096
+_LOGGED_PATH_PATTERN: Final = re.compile(r"""(?<=')[^'\n]+(?=')|(?<=")[^"\n]+(?=")|[^\s'"`:,;()]+""")
 
 
 def list_program_files(rule: ImageRule, environment: Mapping[str, str], default_dir: str) -> tuple[str, ...]:
@@ -100,6 +103,27 @@ def plan_visibility(needed: Iterable[str]) -> dict[str, bool]:
         )
     shown = {each for each in shown if not hidden.isdisjoint((each, *each.parents))}
     return {str(each): each in shown for each in hidden | shown}
+
+
+def explain_hidden_file(log: Path, working_dir: str, visibility: Mapping[str, bool]) -> str:
+    """Returns the remedy if the end of a failed container's log names a file of the host that it can't see, or else "".
+
+    ``visibility`` is the result of ``plan_visibility``, with the container's mounts as shown paths.
+    """
+    with suppress(OSError), log.open("rb") as file:
+        file.seek(max(0, log.stat().st_size - _LOG_TAIL_BYTES))
+        for word in reversed(_LOGGED_PATH_PATTERN.findall(os.fsdecode(file.read()).replace("\0", " "))):
+            inside = Path(os.path.normpath(Path(working_dir, word)))
+            is_in_home = inside.is_relative_to(HOME)
+            path = Path.home() / inside.relative_to(HOME) if is_in_home else inside
+            decisive = next((each for each in map(str, (inside, *inside.parents)) if each in visibility), "")
+            # Each container has a directory of its own in place of one that is hidden as a whole.
+            if not visibility.get(decisive, True) and decisive != str(inside) and os.path.exists(path):  # noqa: PTH110  # os.path.exists never raises
+                return (
+                    f"the container does not see this machine's {path}. "
+                    f"If the program needs that, add to its rule: mounts: {{{inside}: {path}}}"
+                )
+    return ""
 
 
 def _follow_symlinks(path: Path) -> Iterator[Path]:

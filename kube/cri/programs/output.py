@@ -101,18 +101,20 @@ class ContainerOutput:
         self._report("has raised an exception", self._traceback)
         self._traceback.clear()
 
-    def finish(self, failure: int) -> None:
-        """``failure`` is the exit code, or 0 if the container was asked to stop."""
+    def finish(self, failure: int, cause: str = "") -> None:
+        """``failure`` is the exit code, or 0 if the container was asked to stop. ``cause`` is the runtime's message."""
         if self._timer is not None:
             self._timer.cancel()
             if not failure:
                 self._report_traceback()
         if failure:
-            self._report(f"has exited with the code {failure}", self._tail)
+            self._report(f"has exited with the code {failure}", self._tail, cause)
 
-    def _report(self, what: str, lines: deque[bytes]) -> None:
+    def _report(self, what: str, lines: deque[bytes], cause: str = "") -> None:
         # Messages vary with times and requests, so the innermost frames identify a failure.
         frames = tuple(each for each in lines if b' File "' in each)[-3:]
         text = "".join(f"\n  {to_printable(each)}" for each in lines)
         message = f"The container {self._label} {what}{':' if lines else '.'}{text}"
+        if cause:
+            message += f"\nIts node reports: {cause}"
         self._output.report_failure((self._workload, what, frames), message)

@@ -56,4 +56,4 @@ async def _copy_log(machine: NodeRuntime, pod_uid: str, container_id: str, outpu
                     status.exit_code in (KILLED_EXIT_CODE, TERMINATED_EXIT_CODE)
                     and status.reason != "OOMKilled"
                 )
-                output.finish(0 if was_stopped else status.exit_code)
+                output.finish(0 if was_stopped else status.exit_code, status.message)

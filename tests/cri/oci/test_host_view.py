@@ -71,6 +71,30 @@ async def test_the_mounts_of_a_rule_show_a_hidden_path(home: Path) -> None:
         assert await read(client, f"{key}/id", "/run/home/.netrc", netrc) == ["leaked"] * 2
 
 
+async def fail(client: Client, image: str, name: str, argument: str) -> str | None:
+    await create(client, name, image=image, args=[argument])
+    pod = await client.wait_for("pod", name, "Failed", timeout=120)
+    return pod.status.container_statuses[0].state.terminated.message
+
+
+async def test_a_program_that_fails_for_a_hidden_file_is_told_the_mount_that_works(
+    home: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    command = ["sh", "-c", 'eval "cat $1"', "sh"]
+    library, netrc = write(home / "our code/lib.sh", "shared"), str(home / ".netrc")
+    mounts = {"'../our code/lib.sh'": (library, library), "~/.netrc": ("/run/home/.netrc", netrc)}
+    async with running(programs=rules(command=command)) as client:
+        for number, (argument, (inside, outside)) in enumerate(mounts.items()):
+            for image in ("image", "plain"):
+                remedy = f"mounts: {{{inside}: {outside}}}"
+                assert remedy in await fail(client, image, f"{image}-{number}", argument)
+                assert remedy in " ".join((await client.why(f"{image}-{number}")).split())
+        assert f"mounts: {{{library}: {library}}}" in caplog.text
+        assert not await fail(client, "plain", "missing", f"../missing /tmp ~ {home}/shop")
+    async with running(programs=rules(command=command, mounts=dict(mounts.values()))) as client:
+        assert await read(client, " ".join(mounts)) == ["shared", "leaked"]
+
+
 @pytest.mark.parametrize("data_dir", ["data", "."])
 async def test_the_files_of_a_cluster_are_hidden_among_the_code(
     home: Path, monkeypatch: pytest.MonkeyPatch, data_dir: str
