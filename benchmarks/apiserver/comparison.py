@@ -211,7 +211,8 @@ def _reactions(target: Target, pods: int) -> Iterator[Measured]:
     yield _react(target, reactions.read_openapi(target, "after a new CRD"))
     grouped = _in_new_namespace(target, "quota")
     reactions.create_grouped_pods(grouped, pods)
-    yield _react(target, reactions.open_watches(grouped, pods))
+    with reactions.open_watches(grouped, pods) as reaction:
+        yield _react(target, reaction)
     yield _react(target, reactions.delete_pods_under_quota(grouped, pods))
     selected = _in_new_namespace(target, "services")
     yield _react(target, reactions.create_services(selected, max(1, pods // 4)))

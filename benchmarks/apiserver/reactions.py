@@ -4,8 +4,8 @@ Each function prepares the cluster, and returns the work that is measured and a 
 """
 
 import time
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from typing import Any, NamedTuple
 
 from benchmarks.apiserver.recording import Watcher
@@ -43,18 +43,23 @@ def create_grouped_pods(target: Target, count: int) -> None:
     target.send([target.endpoint.request("POST", target.pods, pod) for pod in pods], 16)
 
 
-def open_watches(target: Target, pods: int) -> Reaction:
-    """Needs ``create_grouped_pods``."""
+@contextmanager
+def open_watches(target: Target, pods: int) -> Iterator[Reaction]:
+    """Needs ``create_grouped_pods``. The connections exist beforehand, as a client's does."""
     count, matching = 1 + pods // 10, min(_PODS_PER_GROUP, pods)
+    request = target.endpoint.request(
+        "GET", f"{target.pods}?watch=1&resourceVersion=0&labelSelector=group%3D0"
+    )
+    with ExitStack() as stack:
+        watchers = [stack.enter_context(closing(Watcher(target.endpoint))) for _ in range(count)]
 
-    def run() -> None:
-        for _ in range(count):
-            path = f"{target.pods}?watch=1&resourceVersion=0&labelSelector=group%3D0"
-            with closing(Watcher(target.endpoint, path)) as watcher:
+        def run() -> None:
+            for watcher in watchers:
+                watcher.open(request)
                 while len(watcher.additions) < matching:
                     watcher.receive()
 
-    return Reaction(f"connect and watch {matching} of {pods:,} pods by a label", count, run)
+        yield Reaction(f"open a watch of {matching} of {pods:,} pods by a label", count, run)
 
 
 def delete_pods_under_quota(target: Target, pods: int) -> Reaction:

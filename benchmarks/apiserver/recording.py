@@ -84,16 +84,23 @@ class Recording:
 
 
 class Watcher(Recorded):
-    """A watch that records the times of its events. ``status`` is set when the server closes it."""
+    """A watch that records the times of its events. ``status`` is set when the server closes it.
 
-    def __init__(self, endpoint: ApiEndpoint, path: str) -> None:
+    Without a ``path``, it only connects.
+    """
+
+    def __init__(self, endpoint: ApiEndpoint, path: str = "") -> None:
         super().__init__(endpoint)
         self.is_open = False
         self.arrivals: list[float] = []
         self.additions: list[float] = []
         self.last = b""
         self._rest = b""
-        self.send(endpoint.request("GET", path))
+        if path:
+            self.open(endpoint.request("GET", path))
+
+    def open(self, request: bytes) -> None:
+        self.send(request)
         while not self.is_open:
             self.receive()
 
