@@ -279,14 +279,13 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
 @click.option(
     "--bump-revision",
     type=click.IntRange(min=0),
-    default=0,
-    help="Add this number to the revision, so that it exceeds every revision that clients have seen. Needs "
-    "--mark-compacted.",
+    default=1_000_000_000,
+    show_default=True,
+    help="Add this number to the revision, and compact the history. Clients that have seen later revisions then read "
+    "everything again, instead of missing changes. 0 keeps the backup's revision and history.",
 )
 @click.option(
-    "--mark-compacted",
-    is_flag=True,
-    help="Mark the history as compacted, so that watching clients read everything again. Needs --bump-revision.",
+    "--mark-compacted", is_flag=True, help="etcdutl's flag for that compaction, which needs none here."
 )
 def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     file: Path,
@@ -313,8 +312,8 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
         raise click.UsageError(
             "--replicas is for a store in one process, --initial-cluster for one of several: give one of them"
         )
-    if bool(bump_revision) != mark_compacted:
-        raise click.UsageError("--bump-revision and --mark-compacted must be given together")
+    if mark_compacted and not bump_revision:
+        raise click.UsageError("--bump-revision 0 keeps the history: leave out --mark-compacted")
     logging.configure(level="WARNING")
     try:
         peer_urls = parse_initial_cluster(initial_cluster) if initial_cluster else {}
@@ -337,12 +336,6 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     except OSError as error:
         raise CommandError(f"cannot restore {error.filename or file}: {error.strerror}") from None
     click.echo(f"Restored {file} to {data_dir}")
-    if not bump_revision:
-        click.echo(
-            "Clients that are still running may have seen later revisions, and would miss changes. Restart them, "
-            "or restore with --bump-revision 1000000000 --mark-compacted.",
-            err=True,
-        )
 
 
 def _check_users(file: Path, backup: Backup, *, without_users: bool) -> None:

@@ -403,10 +403,7 @@ def _describe_salvage(path: Path, stored: StoreMetadataFile, rng: random.Random,
     sequel = "Then start with the new directory."
     if (path / "nodes").is_dir():
         sequel = f"Then copy {path / 'nodes'}, which has the files of volumes, into the new directory, and start with that."
-    restore = (
-        f"--data-dir {shlex.quote(f'{path.absolute()}-restored')} --replicas {len(stored.members)} "
-        "--bump-revision 1000000000 --mark-compacted"
-    )
+    restore = f"--data-dir {shlex.quote(f'{path.absolute()}-restored')} --replicas {len(stored.members)}"
     if positions[best] == (0, 0):
         return (
             f"{advice} Nothing here can be read, so you need a backup:\n"

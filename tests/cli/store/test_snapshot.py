@@ -88,13 +88,17 @@ def test_a_restored_store_gets_its_own_id(backup: Path, tmp_path: Path, replicas
     assert asyncio.run(write(tmp_path / "new", replicas, 30)) == 30
 
 
-def test_a_restored_store_may_continue_at_a_later_revision(backup: Path, tmp_path: Path) -> None:
-    """As etcdutl's, for clients that have seen revisions which the backup lacks."""
-    flags = ("--bump-revision", 1_000_000, "--mark-compacted")
-    assert run("restore", backup, "--data-dir", tmp_path / "new", *flags).exit_code == 0
+@pytest.mark.parametrize(
+    ("flags", "added"),
+    [("", 10**9), ("--bump-revision 1000000 --mark-compacted", 10**6), ("--bump-revision 0", 0)],
+)
+def test_a_restored_store_continues_above_the_revisions_that_clients_have_seen(
+    backup: Path, tmp_path: Path, flags: str, added: int
+) -> None:
+    assert run("restore", backup, "--data-dir", tmp_path / "new", *flags.split()).exit_code == 0
     assert asyncio.run(write(tmp_path / "new", 1, 30)) == 30
     run("save", tmp_path / "again", "--data-dir", tmp_path / "new")
-    assert status_of(tmp_path / "again")["revision"] == 1_000_021 + 30
+    assert status_of(tmp_path / "again")["revision"] == added + 21 + 30
 
 
 def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_path: Path) -> None:
@@ -131,7 +135,8 @@ def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_
 
 def test_one_members_data_is_saved_if_the_others_are_lost(backup: Path, tmp_path: Path) -> None:
     cluster = "a=http://h:1,b=http://h:2"
-    run("restore", backup, "--data-dir", tmp_path / "a", "--name", "a", "--initial-cluster", cluster)
+    flags = ("--name", "a", "--initial-cluster", cluster, "--bump-revision", 0)
+    run("restore", backup, "--data-dir", tmp_path / "a", *flags)
     done = run("save", tmp_path / "left", "--data-dir", tmp_path / "a")
     assert done.exit_code == 0, done.output
     assert "Writes that only other members have are missing" in done.output
@@ -187,7 +192,8 @@ def test_an_impossible_operation_is_reported_in_one_line(backup: Path, tmp_path:
     assert "is compressed: unpack it with gunzip first" in refused("restore", backup, "--data-dir", new)
     backup.write_bytes(b"")
     assert "an incomplete one: the file is empty" in refused("restore", backup, "--data-dir", new)
-    assert "given together" in run("restore", backup, "--data-dir", new, "--bump-revision", "1").output
+    both = run("restore", backup, "--data-dir", new, "--bump-revision", "0", "--mark-compacted")
+    assert "leave out --mark-compacted" in both.output
     backup.write_bytes(whole[:-1])
     assert "or an incomplete one" in refused("restore", backup, "--data-dir", new)
     assert "or an incomplete one" in refused("status", backup)

@@ -31,6 +31,8 @@ from tests.store.servers import (
 
 VERSIONS = {"3.4": DEBIAN, "3.5": DISTRO}
 
+WITH_HISTORY = ("--bump-revision", "0")
+
 
 @pytest.fixture
 def started() -> Iterator[list[Server]]:
@@ -126,7 +128,7 @@ async def test_a_backup_of_this_store_is_restored_in_etcd_and_back(
     assert (await theirs("put", "new", "1")).out == "OK\n"
     assert (await theirs("snapshot", "save", str(again))).code == 0
     assert json.loads(snapshot("status", again, "-o", "json")) == status_of(etcdctl_version, again)
-    snapshot("restore", again, "--data-dir", tmp_path / "ours", "--replicas", "3")
+    snapshot("restore", again, "--data-dir", tmp_path / "ours", "--replicas", "3", *WITH_HISTORY)
     restored = stored(tmp_path / "ours", 3)
     assert restored.kv.live.pop(b"new").mod_revision == 65
     assert restored.kv.live == machine.kv.live
@@ -174,7 +176,7 @@ async def test_a_backup_of_etcd_is_restored_in_this_store(
     assert (await theirs("snapshot", "save", str(backup))).code == 0
     assert json.loads(snapshot("status", backup, "-o", "json")) == status_of(etcdctl_version, backup)
 
-    snapshot("restore", backup, "--data-dir", tmp_path / "ours")
+    snapshot("restore", backup, "--data-dir", tmp_path / "ours", *WITH_HISTORY)
     own = kube_store(tmp_path, "--data-dir", str(tmp_path / "ours"))
     started.append(own)
     own.start()
@@ -190,7 +192,7 @@ async def test_a_backup_of_etcd_is_restored_in_this_store(
     database = Path(server.flag("--data-dir")) / "member/snap/db"
     theirs_says = status_of(etcdctl_version, database)
     assert json.loads(snapshot("status", database, "-o", "json")) == theirs_says
-    snapshot("restore", database, "--skip-hash-check", "--data-dir", tmp_path / "raw")
+    snapshot("restore", database, "--skip-hash-check", "--data-dir", tmp_path / "raw", *WITH_HISTORY)
     assert stored(tmp_path / "raw", 1).kv.revision == theirs_says["revision"]
 
 
@@ -221,7 +223,7 @@ async def test_three_members_begin_with_one_etcds_backup(tmp_path: Path, started
         assert (await ours("get", "greeting", "--print-value-only")).out == "hello\n"
         assert (await ours("put", f"from-{number}", "1")).code == 0
     hashes = await Etcdctl(etcdctl_binary("3.5"), ",".join(each.endpoint for each in members))(
-        "endpoint", "hashkv", "--rev", "5", "-w", "json"
+        "endpoint", "hashkv", "--rev", "1000000005", "-w", "json"
     )
     assert len({each["HashKV"]["hash"] for each in json.loads(hashes.out)}) == 1
 
