@@ -627,7 +627,7 @@ class Client(TypedClient):
         (graceful deletion, finalizers), otherwise the deleted object or a Status. With ``missing_ok``,
         returns a NotFound Status if the object does not exist.
 
-        Unlike with kubectl, a Job's pods keep running unless you pass ``propagation_policy="Background"``.
+        As with kubectl, a Job's pods are deleted too, unless you pass ``propagation_policy="Orphan"``.
         """
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
         await wait_for_time_to_convert(name, (self, resource.plural))
@@ -637,7 +637,7 @@ class Client(TypedClient):
                 name,
                 namespace=namespace,
                 grace_period_seconds=grace_period_seconds,
-                propagation_policy=propagation_policy,
+                propagation_policy=_choose_propagation_policy(resource, propagation_policy),
                 preconditions=preconditions,
                 dry_run=dry_run,
             )
@@ -645,6 +645,30 @@ class Client(TypedClient):
             if missing_ok:
                 return error.to_status()
             raise
+
+    async def delete_collection(
+        self,
+        kind: Kind[T],
+        *,
+        namespace: str | None = None,
+        label_selector: Selector = "",
+        field_selector: Selector = "",
+        grace_period_seconds: WholeSeconds | None = None,
+        propagation_policy: PropagationPolicy | None = None,
+        dry_run: bool = False,
+    ) -> ObjectList[T]:
+        """Deletes the matching objects in one namespace, by default the client's. Without selectors, all
+        objects match.
+        """
+        return await super().delete_collection(
+            kind,
+            namespace=namespace,
+            label_selector=label_selector,
+            field_selector=field_selector,
+            grace_period_seconds=grace_period_seconds,
+            propagation_policy=_choose_propagation_policy(await self.discover(kind), propagation_policy),
+            dry_run=dry_run,
+        )
 
     async def evict(
         self,
@@ -1367,6 +1391,13 @@ class Client(TypedClient):
                 await self.get(Namespace, namespace)
             except ApiError:
                 mistakes.warn_of_wildcard_namespace(namespace)
+
+
+def _choose_propagation_policy(
+    resource: Resource, given: PropagationPolicy | None
+) -> PropagationPolicy | None:
+    """By the server's default, the pods of a Job or a ReplicationController would keep running without an owner."""
+    return "Background" if given is None and resource.garbage_collection == "OrphanDependents" else given
 
 
 def _timeout_to_seconds(timeout: Span | None) -> float | None:

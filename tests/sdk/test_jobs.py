@@ -74,6 +74,21 @@ async def test_a_wait_that_can_no_longer_succeed_ends_at_once(target, options, r
             await cluster.client.wait_for(target, timeout="1h", **options)
 
 
+@pytest.mark.parametrize("is_collection", [False, True])
+@pytest.mark.parametrize(("options", "left"), [({}, ["b"]), ({"propagation_policy": "Orphan"}, ["a", "b"])])
+@on_virtual_time
+async def test_deleting_a_job_deletes_its_pods_unless_they_are_to_be_orphaned(is_collection, options, left):
+    async with create_cluster(build_job("a"), build_job("b"), program=idle) as cluster:
+        client = cluster.client
+        await client.wait_for("pods", "Running", label_selector="job-name=a")
+        if is_collection:
+            await client.delete_collection("jobs", field_selector="metadata.name=a", **options)
+        else:
+            await client.delete("job/a", **options)
+        await asyncio.sleep(60)
+        assert [pod.metadata.labels["job-name"] for pod in await client.list("pods")] == left
+
+
 @on_virtual_time
 async def test_a_wait_goes_on_if_an_operator_may_replace_the_failed_job():
     async with create_cluster() as cluster:

@@ -1,9 +1,6 @@
 """The client shows the server's warnings for every verb."""
 
-import pytest
-
 from kube import Client, Cluster
-from tests.cri.programs.workloads import build_pod
 
 ENDPOINTS = {"apiVersion": "v1", "kind": "Endpoints", "metadata": {"generateName": "a"}}
 
@@ -28,12 +25,3 @@ async def test_each_verb_logs_a_warning_once_for_each_client(caplog):
                 await call(client)
                 await call(client)
             assert caplog.text.count("Endpoints is deprecated") == 1
-
-
-@pytest.mark.parametrize("policy", [None, "Background"])
-async def test_deleting_a_job_warns_if_its_pods_keep_running(policy, caplog):
-    spec = {"template": {"spec": build_pod(spec={"restartPolicy": "Never"})["spec"]}}
-    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "work"}, "spec": spec}
-    async with Cluster(nodes=0, controllers=(), manifests=job) as cluster:
-        await cluster.client.delete("job/work", propagation_policy=policy)
-    assert ("child pods are preserved" in caplog.text) == (policy is None)

@@ -290,7 +290,7 @@ def test_what_a_test_has_orphaned_and_the_hooks_of_its_chart_are_deleted_too(clu
         @pytest.mark.kube_cluster(manifests="chart")
         def test_job(kube_server):
             assert kube_server.client.get("job/migrate").status.succeeded == 1
-            kube_server.client.delete("job/migrate")
+            kube_server.client.delete("job/migrate", propagation_policy="Orphan")
             kube_server.client.wait_for_deletion("job/migrate")
         def test_deployment(kube_server):
             kube_server.client.wait_for(kube_server.client.create(build_workload("Deployment", "web")))
