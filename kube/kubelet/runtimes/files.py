@@ -16,8 +16,10 @@ from kube.api.helpers.volume_files import FILES_MISSING
 from kube.api.types.core_v1 import Container, Pod
 from kube.base.clock import LoopClock, get_underlying_clock
 from kube.base.concurrency.checkpoints import checkpoint
+from kube.base.process.descriptors import describe_shortage
 from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus, PodStatus
+from kube.cri.programs.processes.admission import ProcessAdmission
 from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo
@@ -41,6 +43,10 @@ class VolumeMountingRuntimeHelper[V: VolumeManager](RuntimeHelper, ABC):
 
     def start(self, host: PodWorkerHost) -> None:
         self._host = host
+
+    def _admit_process(self, admission: ProcessAdmission, uid: str) -> str:
+        is_admitted = admission.admit(uid, partial(self._host.request_sync, uid))
+        return "" if is_admitted else f"The container waits, because of {describe_shortage()}"
 
     def _ensure_volumes_are_checked(self) -> None:
         is_checking = self._checking is not None and not self._checking.done()

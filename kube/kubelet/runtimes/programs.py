@@ -9,7 +9,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, Service
-from kube.base.process.descriptors import describe_shortage
 from kube.client.typed import TypedClient
 from kube.cri.interface import NO_STATUS, ContainerConfig, ContainerState, ContainerStatus, Mount, PodStatus
 from kube.cri.linux import LinuxContainerConfig
@@ -108,10 +107,7 @@ class HostProcessRuntimeHelper(VolumeMountingRuntimeHelper[HostProgramVolumeMana
         rule = self._programs.find_image_rule(container.image)
         if rule is None or not rule.is_process or self._programs.network.is_virtual:
             return ""
-        uid = pod.metadata.uid
-        if self._programs.admission.admit(uid, partial(self._host.request_sync, uid)):
-            return ""
-        return f"The container waits, because of {describe_shortage()}"
+        return self._admit_process(self._programs.admission, pod.metadata.uid)
 
     def end_container_start(self, pod: Pod) -> None:
         self._programs.admission.finish_start(pod.metadata.uid)

@@ -22,6 +22,7 @@ from kube.cri.interface import (
     PodSandboxConfig,
     PodStatus,
 )
+from kube.cri.programs.processes.admission import ProcessAdmission
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet import events
 from kube.kubelet.containers.hooks import HandlerRunner
@@ -57,6 +58,7 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
         self._unsupported = (
             None if programs is None else UnsupportedFieldReporter(programs, node, has_containers=True)
         )
+        self._admission = ProcessAdmission() if programs is None else programs.admission
         self._on_started = on_started
         self._manager = manager
         self._hooks = hooks
@@ -116,6 +118,8 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
     def on_pod_terminated(self, pod: Pod) -> None:
         self._volumes.stop_refreshing(pod.metadata.uid)
         self._volumes.remove_secrets_from_disk(pod)
+        self._admission.forget_pod(pod.metadata.uid)
+        self._admission.on_exit(pod.metadata.uid)
 
     async def remove(self, pod: Pod) -> None:
         await self._manager.remove(pod)
@@ -128,6 +132,12 @@ class RealContainerRuntimeHelper(VolumeMountingRuntimeHelper[OnDiskVolumeManager
 
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await pull_with_secrets(self._node, pod, spec)
+
+    def begin_container_start(self, pod: Pod, _container: Container) -> str:
+        return self._admit_process(self._admission, pod.metadata.uid)
+
+    def end_container_start(self, pod: Pod) -> None:
+        self._admission.finish_start(pod.metadata.uid)
 
     async def add_env_mounts_and_limits(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus

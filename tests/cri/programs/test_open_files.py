@@ -10,6 +10,7 @@ import pytest
 from kube import Cluster
 from kube.base.process.descriptors import are_file_descriptors_scarce, count_free_descriptors
 from kube.cri.programs.processes.admission import ProcessAdmission
+from tests.cri.oci.test_host_images import running
 from tests.cri.programs.workloads import (
     READY_WHEN_LISTENING,
     ask_name,
@@ -93,3 +94,13 @@ async def test_thirty_pods_that_wait_for_each_other_run_at_the_limit_of_macos(mo
         admission.finish_start(uid)
         admission.add_job(uid)
         running.append(uid)
+
+
+async def test_a_burst_of_containers_waits_for_descriptors_instead_of_failing(real_node, leave_free, caplog):
+    async with running(programs={"web": ["sleep", "1"]}, runtime="process", nodes=2) as client:
+        leave_free(30)
+        once = {"restartPolicy": "Never"}
+        pods = await asyncio.gather(*(client.create(build_pod(f"p{each}", spec=once)) for each in range(24)))
+        for pod in pods:
+            await client.wait_for(pod, "Succeeded", timeout=300)
+    assert "Too many open files" not in caplog.text

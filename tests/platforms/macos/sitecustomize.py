@@ -37,6 +37,7 @@ with suppress(ImportError):  # on macOS, psutil needs no /proc
     psutil.PROCFS_PATH = "/sys/proc"
 
 sys.__class__ = System
+del vars(sys)["platform"]  # once a function has run a few times, Python would read this past the property
 for name in ("pidfd_open", "posix_fallocate", "sched_getaffinity", "sched_setaffinity"):
     vars(os).pop(name, None)  # not every build of Python for Linux has them all
 os.process_cpu_count = os.cpu_count
