@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from kube.base.extras import build_pip_install_command
 from kube.base.unpatched import asyncio
 from kube.cri.host import cgroups, programs
-from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
+from kube.cri.host.diagnosis import diagnose_failure, require_capabilities
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, is_root, suggest_running_as_root
 from kube.cri.host.user_namespace import check_mapped_ids, check_subordinate_ids
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
@@ -122,7 +122,7 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
             HostCheckResult("real containers need Linux", "Run kube in a virtual machine with Linux")
         )
     if is_root():
-        require_cap_sys_admin()
+        require_capabilities()
         cgroups.require_cgroup_controllers()
         if name != PROCESS and (finding := check_mapped_ids()):
             raise UnsupportedHostError(finding)

@@ -6,18 +6,19 @@ from typing import Final
 from kube.cri.host.finding import HostCheckResult, UnsupportedHostError, with_sudo
 from kube.cri.host.user_namespace import diagnose_userns_error
 
-_SYS_ADMIN: Final = 1 << 21
+_CAPABILITY_BITS: Final = {"CAP_SYS_ADMIN": 21, "CAP_NET_ADMIN": 12, "CAP_NET_BIND_SERVICE": 10}
 _UNSUPPORTED_UPPERDIR_FS_TYPES: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
 """Prefixes of the file system types that overlayfs can't use for a writable layer."""
 _TMPFS_MOUNT_POINT: Final = "/mnt/kube"
 
 
-def require_cap_sys_admin() -> None:
-    """Raises UnsupportedHostError if root can't create namespaces."""
+def require_capabilities() -> None:
+    """Raises UnsupportedHostError if root can't create namespaces, or set up their network."""
     status = dict(line.split(":", 1) for line in Path("/proc/self/status").read_text().splitlines())
-    if not int(status["CapEff"], 16) & _SYS_ADMIN:
-        remedy = "If this is a container, start it with --privileged"
-        raise UnsupportedHostError(HostCheckResult("root lacks the capability CAP_SYS_ADMIN", remedy))
+    for name, bit in _CAPABILITY_BITS.items():
+        if not int(status["CapEff"], 16) >> bit & 1:
+            remedy = "If this is a container, start it with --privileged"
+            raise UnsupportedHostError(HostCheckResult(f"root lacks the capability {name}", remedy))
 
 
 def diagnose_failure(message: str, folder: Path) -> HostCheckResult:

@@ -16,15 +16,13 @@ from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
 from kube.cri.oci.conmon import ConmonExitWatcher
 from kube.cri.oci.engine import OciRuntimeCli
-from kube.cri.oci.host_view import explain_hidden_file
+from kube.cri.oci.host_view import explain_failure
 from kube.cri.oci.records import ContainerRecord
 
 _KILL_SECONDS: Final = 120.0
 """The seconds to wait for a container to exit after SIGKILL. A killed process can stay blocked on I/O, for
 example on an unreachable network disk.
 """
-_LAST_OWN_EXIT_CODE: Final = 128
-"""Higher codes stand for signals."""
 _LOG: Final = get_logger(__name__)
 
 
@@ -96,9 +94,9 @@ class Container:
             code = TERMINATED_EXIT_CODE
         is_oom = bool(cgroup) and cgroups.count_oom_kills(cgroup) > 0
         message = ""
-        if self.visibility and 0 < code <= _LAST_OWN_EXIT_CODE:
+        if self.visibility and code not in (0, KILLED_EXIT_CODE, TERMINATED_EXIT_CODE):
             log, working_dir = Path(self.record.status.log_path), self.record.process["cwd"]
-            message = explain_hidden_file(log, working_dir, self.visibility)
+            message = explain_failure(log, working_dir, self.visibility)
         self.mark_exited(code, "OOMKilled" if is_oom else "Error" if code else "Completed", message, at)
         return True
 

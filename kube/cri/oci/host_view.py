@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.base.private_files import SECRET_PATHS
+from kube.cri.host.finding import is_root
 from kube.cri.oci.host_root import HOME
 from kube.cri.programs.entry_points import (
     build_base_environment,
@@ -105,24 +106,30 @@ def plan_visibility(needed: Iterable[str]) -> dict[str, bool]:
     return {str(each): each in shown for each in hidden | shown}
 
 
-def explain_hidden_file(log: Path, working_dir: str, visibility: Mapping[str, bool]) -> str:
-    """Returns the remedy if the end of a failed container's log names a file of the host that it can't see, or else "".
+def explain_failure(log: Path, working_dir: str, visibility: Mapping[str, bool]) -> str:
+    """Returns what the end of a failed container's log suggests about the host's files, or "".
 
     ``visibility`` is the result of ``plan_visibility``, with the container's mounts as shown paths.
     """
-    with suppress(OSError), log.open("rb") as file:
-        file.seek(max(0, log.stat().st_size - _LOG_TAIL_BYTES))
-        for word in reversed(_LOGGED_PATH_PATTERN.findall(os.fsdecode(file.read()).replace("\0", " "))):
-            inside = Path(os.path.normpath(Path(working_dir, word)))
-            is_in_home = inside.is_relative_to(HOME)
-            path = Path.home() / inside.relative_to(HOME) if is_in_home else inside
-            decisive = next((each for each in map(str, (inside, *inside.parents)) if each in visibility), "")
-            # Each container has a directory of its own in place of one that is hidden as a whole.
-            if not visibility.get(decisive, True) and decisive != str(inside) and os.path.exists(path):  # noqa: PTH110  # os.path.exists never raises
-                return (
-                    f"the container does not see this machine's {path}. "
-                    f"If the program needs that, add to its rule: mounts: {{{inside}: {path}}}"
-                )
+    try:
+        with log.open("rb") as file:
+            file.seek(max(0, log.stat().st_size - _LOG_TAIL_BYTES))
+            text = os.fsdecode(file.read()).replace("\0", " ")
+    except OSError:
+        return ""
+    for word in reversed(_LOGGED_PATH_PATTERN.findall(text)):
+        inside = Path(os.path.normpath(Path(working_dir, word)))
+        path = Path("~", inside.relative_to(HOME)) if inside.is_relative_to(HOME) else inside
+        decisive = next((each for each in map(str, (inside, *inside.parents)) if each in visibility), "")
+        # Each container has a directory of its own in place of one that is hidden as a whole.
+        is_hidden = not visibility.get(decisive, True) and decisive != str(inside)
+        if is_hidden and os.path.exists(os.path.expanduser(path)):  # noqa: PTH110, PTH111  # these never raise
+            return (
+                f"the container does not see this machine's {path}. "
+                f"If the program needs that, add to its rule: mounts: {{{inside}: {path}}}"
+            )
+    if not is_root() and re.search(r"\bowne[dr]\b", text):
+        return "without root, containers run in a user namespace, where root's files belong to nobody"
     return ""
 
 

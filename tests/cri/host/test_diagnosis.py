@@ -57,6 +57,7 @@ def examined(after, script, runtime="oci"):
 @pytest.mark.parametrize(
     ("script", "reason", "remedy"),
     [
+        ("before='setpriv --bounding-set -net_bind_service'", "CAP_NET_BIND_SERVICE", "--privileged"),
         ("before='setpriv --bounding-set -sys_admin'", "lacks the capability CAP_SYS_ADMIN", "--privileged"),
         ("mount -t tmpfs empty /sys/fs/cgroup", "lacks the controllers cpu, memory", "cgroup_enable"),
         (

@@ -9,6 +9,7 @@ import pytest
 
 import kube
 from kube import Client
+from kube.cri.oci import host_view
 from tests.cri.oci.test_host_images import create, output, running
 from tests.platforms import needs
 from tests.platforms.home import set_home
@@ -81,8 +82,8 @@ async def test_a_program_that_fails_for_a_hidden_file_is_told_the_mount_that_wor
     home: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     command = ["sh", "-c", 'eval "cat $1"', "sh"]
-    library, netrc = write(home / "our code/lib.sh", "shared"), str(home / ".netrc")
-    mounts = {"'../our code/lib.sh'": (library, library), "~/.netrc": ("/run/home/.netrc", netrc)}
+    library = write(home / "our code/lib.sh", "shared")
+    mounts = {"'../our code/lib.sh'": (library, library), "~/.netrc": ("/run/home/.netrc", "~/.netrc")}
     async with running(programs=rules(command=command)) as client:
         for number, (argument, (inside, outside)) in enumerate(mounts.items()):
             for image in ("image", "plain"):
@@ -93,6 +94,30 @@ async def test_a_program_that_fails_for_a_hidden_file_is_told_the_mount_that_wor
         assert not await fail(client, "plain", "missing", f"../missing /tmp ~ {home}/shop")
     async with running(programs=rules(command=command, mounts=dict(mounts.values()))) as client:
         assert await read(client, " ".join(mounts)) == ["shared", "leaked"]
+
+
+@pytest.mark.parametrize("is_root", [False, True])
+def test_a_complaint_about_a_files_owner_is_explained_by_the_user_namespace(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_root: bool
+) -> None:
+    monkeypatch.setattr(host_view, "is_root", lambda: is_root)
+    for text, is_about_owner in (("Bad owner or permissions on /etc/ssh/a.conf", True), ("downed", False)):
+        said = host_view.explain_failure(Path(write(tmp_path / "log", text)), "/", {"/tmp": False})
+        assert ("user namespace" in said) == (is_about_owner and not is_root)
+
+
+async def test_a_folder_with_more_files_than_descriptors_can_be_mounted_around_a_volume(home: Path) -> None:
+    import resource
+
+    files = [write(home / f"many/{number}", str(number)) for number in range(300)]
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (len(files), before[1]))
+    try:
+        async with running(programs=rules(mounts={"/app": home / "many"})) as client:
+            mounts = [{"name": "files", "mountPath": "/app/config"}]
+            assert await output(client, "a", image="plain", args=["/app/7"], volumeMounts=mounts) == "7\n"
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, before)
 
 
 @pytest.mark.parametrize("data_dir", ["data", "."])
