@@ -2,7 +2,7 @@
 
 import platform
 
-VERSION = "0.11.0"
+VERSION = "0.12.0"
 
 KUBERNETES_VERSIONS = ("1.33", "1.34", "1.35", "1.36", "1.37")
 """The versions that the API server can emulate, oldest first."""
