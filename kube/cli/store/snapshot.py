@@ -336,6 +336,8 @@ def restore(  # noqa: PLR0917  # click passes the options as keyword arguments
     except OSError as error:
         raise CommandError(f"cannot restore {error.filename or file}: {error.strerror}") from None
     click.echo(f"Restored {file} to {data_dir}")
+    if bump_revision and not is_flag_set("bump_revision"):
+        click.echo("Its revision is raised, and its history compacted. To keep both, pass --bump-revision 0.")
 
 
 def _check_users(file: Path, backup: Backup, *, without_users: bool) -> None:

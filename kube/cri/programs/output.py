@@ -13,6 +13,9 @@ from kube.base.logging import USER, Checked, get_logger
 from kube.base.recent_output import RECORDERS
 from kube.base.terminal import BackgroundStderr, to_printable
 from kube.base.unpatched import asyncio
+from kube.cri.interface import ContainerConfig
+from kube.cri.programs.rule_advice import suggest_rule_fields
+from kube.cri.programs.rules import ImageRule
 from kube.health.evidence import record_traceback
 
 _TRACEBACK: Final = b"Traceback (most recent call last):"
@@ -65,11 +68,20 @@ class ProgramOutput:
 class ContainerOutput:
     """Follows one run of a container. Tracebacks are found in its text, so this works for processes too."""
 
-    def __init__(self, output: ProgramOutput, namespace: str, pod: str, container: str, image: str) -> None:
+    def __init__(
+        self,
+        output: ProgramOutput,
+        namespace: str,
+        pod: str,
+        container: ContainerConfig,
+        rule: ImageRule | None,
+    ) -> None:
         self._output = output
-        self._label = f"{namespace}/{pod}/{container}".removeprefix("default/")
+        self._container = container
+        self._rule = rule
+        self._label = f"{namespace}/{pod}/{container.name}".removeprefix("default/")
         self._pod = namespace, pod
-        self._workload = namespace, container, image
+        self._workload = namespace, container.name, container.image
         self._tail: deque[bytes] = deque(maxlen=_REPORTED_LINES)
         self._traceback: deque[bytes] = deque(maxlen=_REPORTED_LINES)
         self._is_in_traceback = False
@@ -101,20 +113,22 @@ class ContainerOutput:
         self._report("has raised an exception", self._traceback)
         self._traceback.clear()
 
-    def finish(self, failure: int, cause: str = "") -> None:
+    def finish(self, failure: int, cause: str = "", *, is_isolated: bool = False) -> None:
         """``failure`` is the exit code, or 0 if the container was asked to stop. ``cause`` is the runtime's message."""
         if self._timer is not None:
             self._timer.cancel()
             if not failure:
                 self._report_traceback()
         if failure:
-            self._report(f"has exited with the code {failure}", self._tail, cause)
+            advice = [f"Its node reports: {cause}"] if cause else []
+            if self._rule is not None and self._rule.is_process:
+                log = "\n".join(each.decode(errors="replace").rstrip() for each in self._tail)
+                advice += suggest_rule_fields(self._rule, self._container, log, is_isolated=is_isolated)
+            self._report(f"has exited with the code {failure}", self._tail, *advice)
 
-    def _report(self, what: str, lines: deque[bytes], cause: str = "") -> None:
+    def _report(self, what: str, lines: deque[bytes], *advice: str) -> None:
         # Messages vary with times and requests, so the innermost frames identify a failure.
         frames = tuple(each for each in lines if b' File "' in each)[-3:]
         text = "".join(f"\n  {to_printable(each)}" for each in lines)
         message = f"The container {self._label} {what}{':' if lines else '.'}{text}"
-        if cause:
-            message += f"\nIts node reports: {cause}"
-        self._output.report_failure((self._workload, what, frames), message)
+        self._output.report_failure((self._workload, what, frames), "\n".join((message, *advice)))

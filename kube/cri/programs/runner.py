@@ -170,7 +170,7 @@ class HostProgramRunner:
             except OSError as error:
                 raise RuntimeServiceError(f"failed to prepare the program: {error}") from None
             on_failure.pop_all()
-        self._follow_output(sandbox, program)
+        self._follow_output(rule, sandbox, program)
         self._programs[program] = None
         if program.pid and container.annotations.get(RESTART_POLICY) != "Always":
             self.admission.add_job(program)
@@ -179,11 +179,10 @@ class HostProgramRunner:
         program.task.add_done_callback(lambda _: exited(self._clean_up_program(pod, program)))
         return program
 
-    def _follow_output(self, sandbox: PodSandboxConfig, program: ContainerProcessOrTask) -> None:
-        container = program.config
-        output = ContainerOutput(
-            self.output, sandbox.namespace, sandbox.name, container.name, container.image
-        )
+    def _follow_output(
+        self, rule: ImageRule, sandbox: PodSandboxConfig, program: ContainerProcessOrTask
+    ) -> None:
+        output = ContainerOutput(self.output, sandbox.namespace, sandbox.name, program.config, rule)
         if program.virtual_process is not None:  # a simulation has its own report of failures
             program.log.on_line = output.print_line
             return

@@ -27,7 +27,7 @@ def follow_container(
         namespace, name, uid = (
             config.labels[f"io.kubernetes.pod.{each}"] for each in ("namespace", "name", "uid")
         )
-        output = ContainerOutput(programs.output, namespace, name, config.name, config.image)
+        output = ContainerOutput(programs.output, namespace, name, config, rule)
         programs.output.followers.start(_copy_log(machine, uid, container_id, output), name=name)
 
 
@@ -56,4 +56,4 @@ async def _copy_log(machine: NodeRuntime, pod_uid: str, container_id: str, outpu
                     status.exit_code in (KILLED_EXIT_CODE, TERMINATED_EXIT_CODE)
                     and status.reason != "OOMKilled"
                 )
-                output.finish(0 if was_stopped else status.exit_code, status.message)
+                output.finish(0 if was_stopped else status.exit_code, status.message, is_isolated=True)

@@ -68,7 +68,7 @@ def examined(after, script, runtime="oci"):
         ("before='unshare --map-root-user'", "no other users than root", "--map-auto"),
         (ON_OVERLAY, "whose file system is overlay", "TMPDIR"),
     ],
-    ids=["unprivileged", "no-cgroups", "read-only-cgroups", "one-user", "overlay"],
+    ids=["no-low-ports", "unprivileged", "no-cgroups", "read-only-cgroups", "one-user", "overlay"],
 )
 def test_an_unsuitable_host_is_rejected_with_a_reason_and_a_remedy(after, script, reason, remedy):
     works, text, advice, _ = examined(after, script)

@@ -12,10 +12,15 @@ import pytest
 
 from kube import Cluster
 from kube.base.terminal import BackgroundStderr
+from kube.cri.interface import ContainerConfig
 from kube.cri.programs.output import ContainerOutput, ProgramOutput
 from tests.cri.programs.workloads import READY_WHEN_LISTENING, build_pod, build_service, idle
 
 ONCE = {"restartPolicy": "Never"}
+
+
+def build_config(image):
+    return ContainerConfig(name="main", image=image, image_ref=image)
 
 
 async def wait_for_text(caplog, text):
@@ -84,7 +89,9 @@ async def test_a_container_that_was_asked_to_stop_has_not_failed(caplog):
 async def test_many_failures_do_not_flood_the_log(caplog, image, reports):
     output = ProgramOutput()
     for number in range(100):
-        container = ContainerOutput(output, "default", f"pod-{number}", "main", image.format(number))
+        container = ContainerOutput(
+            output, "default", f"pod-{number}", build_config(image.format(number)), None
+        )
         container.add_line(b"failed at %d" % number)
         container.finish(1)
     assert len(list_errors(caplog)) == reports
@@ -129,7 +136,7 @@ def test_it():
     ("code", "what"), [(0, "has raised an exception"), (1, "has exited with the code 1")]
 )
 async def test_a_traceback_before_an_exit_is_reported_once(caplog, code, what):
-    container = ContainerOutput(ProgramOutput(), "default", "web", "main", "web")
+    container = ContainerOutput(ProgramOutput(), "default", "web", build_config("web"), None)
     for line in (b"Traceback (most recent call last):", b'  File "a.py"', b"KeyError", b"later"):
         container.add_line(line)
     container.finish(code)
