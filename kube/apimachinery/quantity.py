@@ -238,6 +238,7 @@ def sub(left: Quantity, right: Quantity) -> Quantity:
     return from_nano(parse_quantity(left) - parse_quantity(right), _format_for_arithmetic_result(left, right))
 
 
+@memoize(_CACHE_SIZE)
 def from_nano(nano: int, style: QuantityFormat = QuantityFormat.DECIMAL_SI) -> Quantity:
     return Quantity(format_quantity(nano, style))
 
