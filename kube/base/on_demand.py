@@ -34,7 +34,7 @@ def import_packages(names: tuple[str, ...]) -> None:
 
     for name in names:
         # If an extra is not installed, or a module is for another platform, the feature that needs it says so.
-        # A module for another platform asserts that first, and then uses what this one lacks.
+        # Such a module fails at its assertion, or under -O at the first name that this platform lacks.
         with suppress(ImportError, AssertionError, AttributeError):
             module = import_module(name)
             if name.startswith("kube.") and hasattr(module, "__path__"):

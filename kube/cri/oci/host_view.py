@@ -114,10 +114,10 @@ def explain_failure(log: Path, working_dir: str, visibility: Mapping[str, bool])
     try:
         with log.open("rb") as file:
             file.seek(max(0, log.stat().st_size - _LOG_TAIL_BYTES))
-            text = os.fsdecode(file.read()).replace("\0", " ")
+            text = file.read().decode(errors="replace")
     except OSError:
         return ""
-    for word in reversed(_LOGGED_PATH_PATTERN.findall(text)):
+    for word in (each for each in reversed(_LOGGED_PATH_PATTERN.findall(text)) if "/" in each):
         inside = Path(os.path.normpath(Path(working_dir, word)))
         path = Path("~", inside.relative_to(HOME)) if inside.is_relative_to(HOME) else inside
         decisive = next((each for each in map(str, (inside, *inside.parents)) if each in visibility), "")
