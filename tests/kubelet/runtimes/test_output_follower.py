@@ -28,7 +28,9 @@ async def follow(image, runtime, *writes, prints_logs=False):
     for each in writes:
         log.write(each)
     log.mark_complete()
-    status = SimpleNamespace(containers=[SimpleNamespace(id=str(code), exit_code=code) for code in (3, 4)])
+    status = SimpleNamespace(
+        containers=[SimpleNamespace(id=str(code), exit_code=code, message="") for code in (3, 4)]
+    )
     machine = SimpleNamespace(
         streams=SimpleNamespace(container_log=lambda _: log),
         runtime=SimpleNamespace(name=runtime, pod_status=lambda _: asyncio.sleep(0, status)),
