@@ -179,7 +179,11 @@ def fault(event):
 
 async def test_many_events_reach_every_watcher_in_the_same_order(api, watch):
     streams = [await watch() for _ in range(5)]
-    await asyncio.gather(*(api.create(f"c{i}") for i in range(40)))
+    for first in (
+        0,
+        20,
+    ):  # the bridge to HTTP/2 takes four descriptors for each request, and macOS allows 256
+        await asyncio.gather(*(api.create(f"c{i}") for i in range(first, first + 20)))
     orders = [[name for _, name in seen(await stream.take(40))] for stream in streams]
     assert all(order == orders[0] for order in orders)
     assert sorted(orders[0]) == sorted(f"c{i}" for i in range(40))
