@@ -646,30 +646,6 @@ class Client(TypedClient):
                 return error.to_status()
             raise
 
-    async def delete_collection(
-        self,
-        kind: Kind[T],
-        *,
-        namespace: str | None = None,
-        label_selector: Selector = "",
-        field_selector: Selector = "",
-        grace_period_seconds: WholeSeconds | None = None,
-        propagation_policy: PropagationPolicy | None = None,
-        dry_run: bool = False,
-    ) -> ObjectList[T]:
-        """Deletes the matching objects in one namespace, by default the client's. Without selectors, all
-        objects match.
-        """
-        return await super().delete_collection(
-            kind,
-            namespace=namespace,
-            label_selector=label_selector,
-            field_selector=field_selector,
-            grace_period_seconds=grace_period_seconds,
-            propagation_policy=_choose_propagation_policy(await self.discover(kind), propagation_policy),
-            dry_run=dry_run,
-        )
-
     async def evict(
         self,
         name: str | Object,
@@ -1361,6 +1337,10 @@ class Client(TypedClient):
         self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions, **_: Any
     ) -> ObjectList[Any]:
         resource = await self.discover(kind)
+        if verb == "deletecollection":
+            given = options.delete or DeleteOptions()
+            if policy := given.propagation_policy or _choose_propagation_policy(resource, None):
+                options = replace(options, delete=replace(given, propagation_policy=policy))
         warnings: list[str] = []
         listed = await super()._send_collection_request(
             verb, get_user_class(kind) or resource, namespace, options, warnings=warnings

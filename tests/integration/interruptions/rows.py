@@ -204,8 +204,7 @@ async def _(world):
 
 
 @row(
-    "TypedClient.create TypedClient.delete TypedClient.delete_collection TypedClient.discover TypedClient.get "
-    "TypedClient.patch TypedClient.update_status",
+    "TypedClient.create TypedClient.delete TypedClient.discover TypedClient.get TypedClient.patch TypedClient.update_status",
     ASYNC_CLIENTS,
 )
 async def _(world):
@@ -215,7 +214,6 @@ async def _(world):
     await client.update_status(await client.get(Pod, name))
     await client.patch(Pod, name, {"metadata": {"labels": None}})
     await client.delete(Pod, name)
-    await client.delete_collection(Pod, namespace="kube-public")
 
 
 row("Gather.__call__", LOCAL)(lambda world: gather_api_calls([partial(world.client.list, "services")] * 2))
