@@ -76,7 +76,7 @@ NOT_RUN = {
     "needs a second machine": ["real-nodes: --host", "real-nodes: kubeadm"],
     "needs a public registry": ["real-nodes: traefik", "tracing: docker run"],
     "needs a program that CI lacks": [
-        *("compatibility: e2e.test", "custom-resources: datamodel-codegen", "install: actions/checkout"),
+        *("custom-resources: datamodel-codegen", "install: actions/checkout"),
         *("kind: --kind-bin", "node-autoscaler: KWOK_PROVIDER_MODE"),
     ],
     "installs the package under test": ["install: -m venv", "platforms: pip install"],
@@ -85,7 +85,6 @@ NOT_RUN = {
         "benchmarking: --turns",
         "benchmarking: --sweep",
         "benchmarking: write pause",
-        "benchmarking: faults:",
     ],
     "never ends; the README runs it with a timeout": ["commands: curl -N"],
     "is a diagram or a list": ["commands: what-if", "networking: vxlan", "store-design: LOCK"],
@@ -136,7 +135,6 @@ def test_no_block_has_a_fence_that_the_tests_overlook() -> None:
 
 def test_the_files_that_are_not_run_can_be_loaded() -> None:
     Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: churn: web"))
-    Plan(REPOSITORY / "examples/benchmark/workload.yaml", data=read_block("benchmarking: faults:"))
     assert len(parse_rules(read_block("programs: shop/api:"))) == 3
     assert all({"uses", "run"} & step.keys() for step in yaml.decode(read_block("install: actions/checkout")))
 

@@ -1,5 +1,9 @@
 """Runs random supervision trees on virtual time, and checks the runtime's guarantees from outside.
 
+- Every call to the runtime returns or raises, and no actor stays stuck in a start or restart.
+- Each message is handled once and in order, or is counted as dropped or coalesced. No mailbox exceeds its limit.
+- No code of an instance runs after its ``on_stop`` or ``on_failure``, and no task or timer outlives the system.
+
 ``python -m tests.actors.runtime.simulation FIRST COUNT`` runs a range of seeds.
 """
 
