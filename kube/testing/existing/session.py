@@ -72,7 +72,11 @@ class ExistingServer(KubeServer):
             if count < wanted or (count and not wanted):
                 skip(f"it asks for {wanted} nodes, and {count} are ready for pods")
         if settings.get("manifests") is not None:
-            self._thread.call(apply_to_new_store, self._target.client, settings["manifests"])
+            client = self._target.client
+            self._thread.call(apply_to_new_store, client, settings["manifests"])
+            # Kubernetes serves a new kind only a moment later, and an operator that starts sooner may miss it.
+            if problems := self._thread.call(client._kinds.wait_for_pending_crds):  # noqa: SLF001  # not public
+                pytest.fail("; ".join(problems), pytrace=False)
 
 
 def _takes_pods(node: Node) -> bool:

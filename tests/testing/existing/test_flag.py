@@ -81,6 +81,28 @@ def write_examples(folder: Path) -> None:
         (folder / name).write_text(block)
 
 
+NEW_KINDS = """
+import pytest
+from kube import CustomResource
+
+class Site(CustomResource, group="example.com", short_names=["st"]):
+    spec: dict[str, str]
+
+class Twin(CustomResource, group="example.com", short_names=["st"]):
+    spec: dict[str, str]
+
+@pytest.mark.kube_cluster(manifests=[Site, Twin])
+def test_twins(kube_server):
+    pass
+"""
+
+
+def test_a_test_does_not_start_unless_the_crds_of_its_manifests_are_served(cluster, tmp_path):
+    output = run_pytest(tmp_path, NEW_KINDS, cluster.flag)
+    assert "example.com is not established" in output, output
+    assert "1 error" in output
+
+
 def test_the_examples_of_the_manual_pass_or_say_why_they_are_skipped(cluster, tmp_path):
     """``tests/docs`` runs the same examples without the flag."""
     write_examples(tmp_path)
