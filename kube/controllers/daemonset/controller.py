@@ -14,7 +14,6 @@ from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.daemonset.placement import (
     daemon_pod_tolerations,
-    get_target_node_name,
     node_should_run_daemon_pod,
     pin_to_node,
     pods_by_node,
@@ -22,6 +21,7 @@ from kube.controllers.daemonset.placement import (
 from kube.controllers.daemonset.plan import (
     GENERATION_LABEL,
     ON_DELETE,
+    TEMPLATE_GENERATION,
     DaemonSetPlan,
     DaemonSetSnapshot,
     plan_one_pod_per_node,
@@ -186,8 +186,9 @@ class DaemonSetController:
         daemon_set = view.daemon_set
         template = daemon_set.spec.template
         labels = {**template.metadata.labels, history.HASH_LABEL: view.hash}
-        if view.template_generation is not None:
-            labels[GENERATION_LABEL] = view.template_generation
+        generation = daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
+        if generation is not None:
+            labels[GENERATION_LABEL] = generation
         spec = replace(pin_to_node(template.spec, node), tolerations=daemon_pod_tolerations(template.spec))
         metadata = replace(template.metadata, labels=labels)
         return pod_from_template(replace(template, metadata=metadata, spec=spec), daemon_set)
@@ -223,7 +224,7 @@ def _queue_keys_for_pod_change(
     if (
         old is None
         or new is None
-        or get_target_node_name(old) != get_target_node_name(new)
+        or old.spec.node_name != new.spec.node_name
         or changes_replica_state(old, new)
     ):
         return owners(old, new)

@@ -44,15 +44,11 @@ class DaemonSetSnapshot(Struct, frozen=True, dict=True):
     hash: str
     now: float
 
-    @cached_property
-    def template_generation(self) -> str | None:
-        return self.daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
-
     def is_pod_up_to_date(self, pod: Pod) -> bool:
         held = pod.metadata.labels
         if held.get(HASH_LABEL) == self.hash:
             return True
-        generation = self.template_generation
+        generation = self.daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
         return generation is not None and held.get(GENERATION_LABEL) == generation
 
     def is_pod_available(self, pod: Pod) -> bool:

@@ -1,14 +1,12 @@
 """One reconcile of a DaemonSet deletes no more pods and revisions than it must."""
 
 import pytest
-from msgspec.structs import replace
 from services import pod, terminating
 from stepping import FAILURE, Stepper
 
 from kube.apimachinery.errors import already_exists
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector
-from kube.controllers.daemonset.placement import pin_to_node
 from kube.controllers.daemonset.plan import (
     DaemonSetPlan,
     DaemonSetSnapshot,
@@ -96,14 +94,6 @@ def test_only_a_change_of_a_nodes_eligibility_enqueues_the_set():
     stepper = start()
     assert stepper.put(node(zone="a")) == []
     assert stepper.put(node("n1", GPU)) == stepper.remove(node()) == [KEY]
-
-
-def test_binding_a_pod_enqueues_the_set_only_if_the_pod_was_not_pinned_to_that_node():
-    loose, pinned = daemon("a", on=""), daemon("b", on="")
-    pinned = replace(pinned, spec=pin_to_node(pinned.spec, "n1"))
-    stepper = start(loose, pinned)
-    assert stepper.put(vary(loose, spec={"node_name": "n1"})) == [KEY]
-    assert stepper.put(vary(pinned, spec={"node_name": "n1"})) == []
 
 
 @pytest.mark.parametrize(
