@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 import tempfile
+import threading
 from asyncio.subprocess import PIPE
 from pathlib import Path
 
@@ -165,11 +166,18 @@ async def test_a_machine_inside_of_another_leaves_nothing_either(machine, tmp_pa
 
 
 async def test_a_socket_that_is_no_longer_wanted_is_closed(machine, monkeypatch):
-    opened, request = [], machine._request_socket
-    monkeypatch.setattr(machine, "_request_socket", lambda text: opened.append(request(text)) or opened[0])
+    opened, request, cancelled = [], machine._request_socket, threading.Event()
+
+    def open_after_cancellation(text):
+        cancelled.wait()
+        opened.append(request(text))
+        return opened[0]
+
+    monkeypatch.setattr(machine, "_request_socket", open_after_cancellation)
     task = asyncio.create_task(machine.open_socket())
     await asyncio.sleep(0)
     task.cancel()
+    cancelled.set()
     with pytest.raises(asyncio.CancelledError):
         await task
     await until(lambda: opened and opened[0].fileno() < 0)
