@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 
 from kube.apimachinery.errors import ApiError
+from kube.apiserver.aggregator.api_services import AUTOMANAGED
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
 from kube.apiserver.server import Server
@@ -27,13 +28,19 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.reloading import follow_credentials
 from kube.testing.existing.cleanup import Cleanup
-from kube.testing.existing.inventory import Inventory, take_inventory
+from kube.testing.existing.inventory import Inventory, Item, take_inventory
 from kube.testing.existing.journal import Journal
 from kube.testing.existing.recorder import Recorder
 from kube.testing.existing.upstream import Tree, Upstream
 
 LABEL: Final = "kube-actors.dev/disposable"
 _BY_PRODUCTS: Final = ("events", "ipaddresses.networking.k8s.io")
+
+
+def _is_by_product(item: Item) -> bool:
+    """The API server adds and removes a CRD's APIService, a moment after the CRD."""
+    labels = item.metadata.get("labels") or {}
+    return bool(item.owners) or item.resource in _BY_PRODUCTS or AUTOMANAGED in labels
 
 
 class ProxyProcess:
@@ -112,7 +119,7 @@ class ProxyProcess:
             if not now.may_contain(each)
         ]
         for item, what in differences:
-            if not item.owners and item.resource not in _BY_PRODUCTS and item.uid not in self._noted:
+            if not _is_by_product(item) and item.uid not in self._noted:
                 self._noted.add(item.uid)
                 cleanup.notes.append(f"{item} {what}")
         return {"failures": failures, "notes": cleanup.notes}

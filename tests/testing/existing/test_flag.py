@@ -201,6 +201,25 @@ def test_kubectl_works_through_the_proxy_and_servers_that_have_ended_block_no_cl
     assert read_outcomes(output) == {"test_it": "PASSED"}, output
 
 
+def test_the_summary_names_a_new_crd_but_not_the_api_service_that_follows_it(cluster, tmp_path):
+    source = """
+        from kube import CustomResource
+
+        class Shop(CustomResource, group="theirs.example"):
+            spec: dict[str, str]
+
+        def test_it(kube_server):
+            with BlockingClient.from_kubeconfig(os.environ["COLLEAGUE"]) as colleague:
+                colleague.apply(Shop)
+                colleague.wait_for("apiservice/v1.theirs.example")
+    """
+    output = run_pytest(tmp_path, source, cluster.flag, COLLEAGUE=str(cluster.path))
+    cluster.client.delete("crd/shops.theirs.example")
+    for name in ("crd/shops.theirs.example", "apiservice/v1.theirs.example"):
+        cluster.client.wait_for_deletion(name)
+    assert re.findall(r"/(\S+) appeared", output) == ["shops.theirs.example"], output
+
+
 def test_older_objects_are_restored_and_what_others_do_meanwhile_is_kept(cluster, tmp_path):
     source = """
         @pytest.mark.kube_cluster(manifests=[build("Namespace", "old"), build("ConfigMap", "old", data={"new": "2"})])
