@@ -27,7 +27,7 @@ from kube.cri.programs.rule_syntax import parse_rule_shorthand
 
 HASH = f"sha256:{'0123456789abcdef' * 4}"
 DAY = 86400.0
-NOW = SystemClock().now()
+now = SystemClock().now
 
 
 class Admin:
@@ -41,7 +41,7 @@ class Admin:
         self.client = TypedClient(self.transport)
 
     async def token(self, ttl: float = 3600.0) -> JoinToken:
-        return (await token_calls.create_join_token(self.client, self.connection, NOW, ttl, "a test")).token
+        return (await token_calls.create_join_token(self.client, self.connection, now(), ttl, "a test")).token
 
     def joining(self, token: JoinToken | None, name: str = "far", server: str = "") -> JoinOptions:
         return JoinOptions(server or self.cluster.url, token, name, None, 0, self.folder / name)
@@ -115,7 +115,7 @@ async def test_an_expired_token_is_gone(admin: Admin):
     async with asyncio.timeout(20):
         while "has expired or was deleted" not in await admin.refusal(token):
             pass
-        while len(rows := await token_calls.list_tokens(admin.client, NOW)) > 1:
+        while len(rows := await token_calls.list_tokens(admin.client, now())) > 1:
             pass
     assert [(row["token"], row["ttl"], row["expires"]) for row in rows] == [(kept.id, "<forever>", "<never>")]
 
@@ -125,7 +125,7 @@ async def test_a_certificate_is_renewed_before_it_ends(admin: Admin):
     await admin.token()  # with the first token come the rights of nodes
     authority = admin.cluster._api.authority
     assert authority is not None
-    old = authority.issue_client_cert("system:node:far", ("system:nodes",), NOW - 360 * DAY)
+    old = authority.issue_client_cert("system:node:far", ("system:nodes",), now() - 360 * DAY)
     current = Credential(client_certificate_data=old.certificate.decode(), client_key_data=old.key.decode())
     path = admin.folder / "far" / FILE
     NodeIdentity(path, "far", admin.connection, current).write()
@@ -135,7 +135,7 @@ async def test_a_certificate_is_renewed_before_it_ends(admin: Admin):
             await admin.client.get(Node, "far")
     renewed = NodeIdentity.load(path, "far")
     assert renewed is not None
-    assert validity_period(renewed.current.client_certificate_data)[1] > NOW + 300 * DAY
+    assert validity_period(renewed.current.client_certificate_data)[1] > now() + 300 * DAY
 
 
 async def test_a_cluster_without_tokens_rejects_every_join(admin: Admin):
