@@ -33,6 +33,8 @@ _TURNS = 5
 _STREAMS = 100
 _MANAGER_SECONDS = 6.0
 """A controller manager has filled its caches by then."""
+_TICK_SECONDS = 0.01
+"""The longest interval between the kernel's timer ticks."""
 
 
 @dataclass
@@ -158,6 +160,12 @@ async def _connect(target: Target, protocol: str, count: int) -> AsyncIterator[l
         yield clients[:count]
 
 
+async def _read_processor_seconds(target: Target) -> float:
+    # The kernel counts a running thread's time only at a tick, so the last request could seem to cost nothing.
+    await asyncio.sleep(_TICK_SECONDS)
+    return processor_seconds(target.pids)
+
+
 async def _send(target: Target, protocol: str, workers: int, requests: list[tuple[Any, ...]]) -> float:
     """Returns the processor seconds for each request."""
     remaining = iter(requests)
@@ -167,9 +175,9 @@ async def _send(target: Target, protocol: str, workers: int, requests: list[tupl
             await client.call(*request)
 
     async with _connect(target, protocol, workers) as clients:
-        before = processor_seconds(target.pids)
+        before = await _read_processor_seconds(target)
         await asyncio.gather(*map(work, clients))
-        return (processor_seconds(target.pids) - before) / len(requests)
+        return (await _read_processor_seconds(target) - before) / len(requests)
 
 
 async def _write_to_watches(target: Target, protocol: str, count: int, writes: int) -> float:
@@ -183,12 +191,12 @@ async def _write_to_watches(target: Target, protocol: str, count: int, writes: i
             for each in clients
         ]
         await wait_for_lines(1)
-        before = processor_seconds(target.pids)
+        before = await _read_processor_seconds(target)
         for number in range(writes):
             patch = {"metadata": {"annotations": {"write": os.urandom(6).hex()}}}
             await writer.call("PATCH", f"{target.pods}/first-0", patch)
             await wait_for_lines(number + 2)
-        return (processor_seconds(target.pids) - before) / writes
+        return (await _read_processor_seconds(target) - before) / writes
 
 
 async def _start_manager(target: Target, protocol: str, program: Path, kubeconfig: Path) -> float:
