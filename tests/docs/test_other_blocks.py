@@ -174,19 +174,21 @@ async def test_a_cluster_accepts_the_settings_and_the_parts_of_manifests() -> No
 
 
 @pytest.mark.long
-async def test_the_flask_application_finds_its_service_and_its_file(tmp_path: Path) -> None:
-    """The test changes only its address, so that it listens on a free port of the loopback interface."""
+@pytest.mark.parametrize("runtime", [None, "simulated"])
+async def test_the_flask_application_finds_its_service_and_its_file(runtime, request, monkeypatch, tmp_path):
+    """The test changes only its port, to a free one."""
+    if runtime is None:
+        request.getfixturevalue("real_node")
     if not (find_spec("flask") and shutil.which("redis-server")):
         missing("dev-libraries", "apt install redis-server, and pip install -e '.[dev-libraries]'")
+    monkeypatch.chdir(tmp_path)  # Redis saves its data there
     (tmp_path / "web").mkdir()
     (tmp_path / "web/.venv").symlink_to(sys.prefix)
     web_port = free_port()
     source = find_block("program-rules: # visits.py").text
-    (tmp_path / "web/visits.py").write_text(
-        source.replace("0.0.0.0", "127.0.0.1").replace("=80", f"={web_port}")
-    )
+    (tmp_path / "web/visits.py").write_text(source.replace("=80", f"={web_port}"))
     redis_rule = read_block("programs: shop/api:").splitlines()[-1]
-    rules = read_block("program-rules: shop/web:") + redis_rule + b" --save ''"
+    rules = read_block("program-rules: shop/web:") + redis_rule
     config = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -205,7 +207,7 @@ async def test_the_flask_application_finds_its_service_and_its_file(tmp_path: Pa
         )
         manifests += [pod, build_service(name, selector={"app": name}, ports=[{"port": port}])]
     programs = parse_rules(rules, str(tmp_path / "programs.yaml"))
-    async with Cluster(nodes=1, runtime="simulated", programs=programs, manifests=manifests) as cluster:
+    async with Cluster(runtime=runtime, programs=programs, dns_upstreams=(), manifests=manifests) as cluster:
         for name in ("redis", "web"):
             await cluster.client.wait_for(
                 "endpoints", name, "jsonpath={.subsets[0].addresses[0].ip}", timeout=READY
