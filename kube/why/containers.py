@@ -6,7 +6,7 @@ from typing import Final
 
 from kube.api.broken_pods import find_broken_containers
 from kube.api.helpers.images import parse_image_name
-from kube.api.helpers.nodes import is_node_ready
+from kube.api.helpers.nodes import is_node_ready, is_simulated
 from kube.api.helpers.pods import is_pod_ready, is_pod_terminal
 from kube.api.helpers.resources import is_restartable_init_container
 from kube.api.printers.columns import format_time_since
@@ -232,9 +232,12 @@ def _explain_probe_failure(
 ) -> WhyFinding:
     event = evidence.find_last_event("Unhealthy", container=container.name, text=f"{kind.capitalize()} probe")
     does = "has not succeeded yet." if event is None else f"fails: {event.message.strip()}"
+    is_real = evidence.node is not None and not is_simulated(evidence.node)
+    is_refused = is_real and probe.exec is None and "connection refused" in does
     return WhyFinding(
         "Unhealthy",
         f"The container {container.name} runs, but its {kind} probe ({_describe_probe(probe)}) {does}",
+        "If its server listens only on 127.0.0.1, let it listen on 0.0.0.0." if is_refused else "",
     )
 
 

@@ -145,6 +145,7 @@ async def mount_host_rootfs(
         "disks": list(find_disk_mount_points(mountinfo)),
         "code": [*code, image.working_dir, *filter(visibility.get, visibility)],
         "visibility": visibility,
+        "working_dir": config.working_dir or image.working_dir,
         "kept": kept,
         "targets": {
             config.working_dir or image.working_dir: "/",

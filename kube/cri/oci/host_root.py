@@ -36,6 +36,8 @@ _READ_ONLY, _REMOUNT, _BIND, _RECURSIVE, _PRIVATE = 0x1, 0x20, 0x1000, 0x4000, 0
 _LOCKED_MOUNT_FLAGS: Final = 0xE
 """The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
 _CODE_OVERLAY_NAME: Final = "kube-host-code"
+_CHANGES: Final = "upper/changes"
+"""In the bundle, a symlink to the working directory's place in the upper layer of its overlay."""
 _REFRESH_SECONDS: Final = 1.0
 _MNT_DETACH: Final = 2
 _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
@@ -52,6 +54,7 @@ class HostRootPlan(TypedDict):
     """
     visibility: dict[str, bool]
     """The result of ``host_view.plan_visibility``."""
+    working_dir: str
     kept: list[str]
     """Paths that are mounted a second time below ``KEPT``, where no volume covers them."""
     targets: dict[str, str]
@@ -65,6 +68,8 @@ class _RootfsBuilder:
         self._plan = plan
         self._root = bundle / "rootfs"
         self._scratch = bundle / "upper"
+        self._changes = bundle / _CHANGES
+        self._working_dir = _resolve_host_path(plan["working_dir"])
         self._numbers = count()
         self._overlays: list[Path] = []
         self._mounts = {_parse_mount_point(line) for line in plan["mountinfo"].splitlines()}
@@ -99,9 +104,6 @@ class _RootfsBuilder:
             # crun and runc make only the root mount read-only, not the mounts below it.
             for place in self._overlays:
                 _remount_read_only(place)
-        _call_libc(
-            "umount2", os.fsencode(self._scratch), _MNT_DETACH
-        )  # the overlays keep working after their scratch directory is unmounted
 
     def _apply_visibility(self) -> None:
         for path, is_shown in sorted(self._visibility.items()):  # parents come first
@@ -186,6 +188,9 @@ class _RootfsBuilder:
         finally:
             os.close(lower)
         self._overlays.append(self._path_in_rootfs(path))
+        if self._working_dir.is_relative_to(path):  # an inner overlay comes later, and covers the outer one
+            self._changes.unlink(missing_ok=True)
+            self._changes.symlink_to(Path(own.name, "upper", self._working_dir.relative_to(path)))
 
     def _create_dir_with_host_attrs(self, path: Path, place: Path) -> None:
         found = path.stat()
@@ -205,6 +210,20 @@ class _RootfsBuilder:
             else:
                 place.mkdir(mode)
                 place.chmod(mode)
+
+
+def find_written_file(bundle: Path) -> Path | None:
+    """Returns a file that the container has written below its working directory, relative to that. Raises OSError."""
+    changes = bundle / _CHANGES
+    created = changes.lstat().st_mtime_ns
+    for folder, subfolders, names in os.walk(changes):
+        subfolders[:] = set(subfolders) - {"__pycache__"}
+        for file in (Path(folder, name) for name in names):
+            found = file.lstat()
+            # Mount points are empty, and a file that was only opened for writing keeps its time.
+            if stat.S_ISREG(found.st_mode) and found.st_size and found.st_mtime_ns >= created:
+                return file.relative_to(changes)
+    return None
 
 
 def _parse_mount_point(mountinfo_line: str) -> Path:

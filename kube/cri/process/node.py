@@ -5,9 +5,9 @@ from functools import partial
 from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.oci import node as oci
 from kube.cri.oci.host_images import HostImageService, MountableImageService
+from kube.cri.process.automatic import AutomaticContainerManager
 from kube.cri.process.containers import HostProgramContainerManager
 from kube.cri.process.images import HostProgramImageService
-from kube.cri.process.termination import TerminatingContainerManager
 from kube.cri.programs.references import RUNTIME
 from kube.cri.programs.runner import HostProgramRunner
 
@@ -19,5 +19,5 @@ def make(options: NodeRuntimeOptions) -> NodeRuntime:
     images: MountableImageService = HostProgramImageService(programs, options.clock)
     if options.host_images:
         images = HostImageService((*programs.rules, *options.host_images), images)
-    containers = TerminatingContainerManager if options.is_automatic else HostProgramContainerManager
+    containers = AutomaticContainerManager if options.is_automatic else HostProgramContainerManager
     return oci.OciNode(options, images, RUNTIME, partial(containers, programs))

@@ -1,7 +1,9 @@
 """What worked on simulated nodes keeps working where the rules choose the runtime ``process``."""
 
+import asyncio
 import json
 import os
+import re
 import sys
 from contextlib import aclosing, asynccontextmanager
 
@@ -48,8 +50,8 @@ def real_node():
 
 
 @asynccontextmanager
-async def run_cluster(**settings):
-    cluster = Cluster(programs=PROGRAMS, dns_upstreams=(), **settings)
+async def run_cluster(programs=PROGRAMS, **settings):
+    cluster = Cluster(programs=programs, dns_upstreams=(), **settings)
     try:
         await cluster.start()
     except RuntimeUnavailableError as error:
@@ -91,6 +93,48 @@ async def test_a_pod_cannot_delete_the_machines_files(cluster, tmp_path):
     )
     assert (tmp_path / "decoy").exists()
     assert cluster.runtime == ("process", "to isolate the programs of tools")
+
+
+async def test_the_user_learns_of_a_file_that_is_not_kept(real_node, tmp_path, caplog):
+    (tmp_path / "out").mkdir()
+    (tmp_path / "old.db").write_text("old")
+    scripts = {
+        "creates": "echo new > out/report",
+        "appends": "echo new >> old.db; touch /tmp/done; sleep 600",
+        "opens": ": >> old.db; mkdir __pycache__; echo new > __pycache__/a.pyc; echo new > /tmp/scratch",
+        "keeps": "echo new > /out/kept",
+    }
+    rule = {"hostImage": True, "directory": str(tmp_path)}
+    rule |= {"mounts": {"/out": str(tmp_path / "out")}, "writableMounts": ["/out"]}
+    pods = [build_pod(name, image=name, command=["sh", "-ec", scripts[name]], spec=ONCE) for name in scripts]
+    pods[1]["spec"]["containers"][0]["readinessProbe"] = {
+        "exec": {"command": ["cat", "/tmp/done"]},
+        "periodSeconds": 1,
+    }
+    async with run_cluster(programs=dict.fromkeys(scripts, rule), manifests=pods) as cluster:
+        for name in scripts:
+            await cluster.client.wait_for(
+                "pod", name, "Ready" if name == "appends" else "Succeeded", timeout=SECONDS
+            )
+    assert dict(re.findall(r"(\w+): the program has written '(.*)', .* writableMounts", caplog.text)) == {
+        "creates": str(tmp_path / "out/report"),
+        "appends": str(tmp_path / "old.db"),
+    }
+    assert [each.name for each in (tmp_path / "out").iterdir()] == ["kept"]
+
+
+async def test_a_server_on_loopback_gets_the_remedy(cluster):
+    server = f"exec {sys.executable} -m http.server --bind 127.0.0.1 8080"
+    probe = {"tcpSocket": {"port": 8080}, "periodSeconds": 1}
+    await cluster.client.apply(build_script("loopback", server, readinessProbe=probe))
+    async with (
+        asyncio.timeout(SECONDS),
+        cluster.client.watch("events", field_selector="involvedObject.name=loopback") as events,
+    ):
+        async for event in events:
+            if event.object.reason == "Unhealthy":
+                break
+    assert "let it listen on 0.0.0.0" in str(await cluster.client.why("pod/loopback"))
 
 
 async def test_pods_without_a_rule_are_simulated_beside_containers(cluster):
