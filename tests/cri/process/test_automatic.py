@@ -100,15 +100,15 @@ async def test_the_user_learns_of_a_file_that_is_not_kept(real_node, tmp_path, c
     (tmp_path / "old.db").write_text("old")
     scripts = {
         "creates": "echo new > out/report",
-        "appends": "echo new >> old.db; touch /tmp/done; sleep 600",
-        "opens": ": >> old.db; mkdir __pycache__; echo new > __pycache__/a.pyc; echo new > /tmp/scratch",
+        "appends": "echo new >> old.db; touch /dev/shm/done; sleep 600",
+        "opens": ": >> old.db; mkdir __pycache__; echo new > __pycache__/a.pyc; echo new > $(mktemp)",
         "keeps": "echo new > /out/kept",
     }
     rule = {"hostImage": True, "directory": str(tmp_path)}
     rule |= {"mounts": {"/out": str(tmp_path / "out")}, "writableMounts": ["/out"]}
     pods = [build_pod(name, image=name, command=["sh", "-ec", scripts[name]], spec=ONCE) for name in scripts]
     pods[1]["spec"]["containers"][0]["readinessProbe"] = {
-        "exec": {"command": ["cat", "/tmp/done"]},
+        "exec": {"command": ["cat", "/dev/shm/done"]},
         "periodSeconds": 1,
     }
     async with run_cluster(programs=dict.fromkeys(scripts, rule), manifests=pods) as cluster:
