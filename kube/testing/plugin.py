@@ -23,7 +23,7 @@ from kube.testing.requirements import Requirements, follow_marker_rules
 if TYPE_CHECKING:
     from kube.cluster.cluster import Cluster
     from kube.snapshots.snapshot import Snapshot
-    from kube.testing.existing.session import ExistingCluster
+    from kube.testing.existing_cluster import ExistingCluster
     from kube.testing.prepare import Prepare
     from kube.testing.thread import KubeServer
     from kube.testing.watchdog import DeadlockWatchdog
@@ -275,7 +275,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     if (path := config.getoption("kube_kubeconfig", None)) is not None:
-        from kube.testing.existing.session import ExistingCluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+        from kube.testing.existing_cluster import ExistingCluster  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
 
         config.stash[_EXISTING_STASH_KEY] = ExistingCluster(config, path)
         config.pluginmanager.register(config.stash[_EXISTING_STASH_KEY])

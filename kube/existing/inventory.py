@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from kube.apimachinery.errors import ApiError
 from kube.base.unpatched import asyncio
-from kube.testing.existing.upstream import Tree, Upstream
+from kube.existing.upstream import Tree, Upstream
 
 _READ_WHOLE: Final = ("events", "persistentvolumes", "statefulsets.apps")
 """Of all other resources, the metadata is enough."""

@@ -27,11 +27,11 @@ from kube.base.unpatched import asyncio
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.reloading import follow_credentials
-from kube.testing.existing.cleanup import Cleanup
-from kube.testing.existing.inventory import Inventory, Item, take_inventory
-from kube.testing.existing.journal import Journal
-from kube.testing.existing.recorder import Recorder
-from kube.testing.existing.upstream import Tree, Upstream
+from kube.existing.cleanup import Cleanup
+from kube.existing.inventory import Inventory, Item, take_inventory
+from kube.existing.journal import Journal
+from kube.existing.recorder import Recorder
+from kube.existing.upstream import Tree, Upstream
 
 LABEL: Final = "kube-actors.dev/disposable"
 _BY_PRODUCTS: Final = ("events", "ipaddresses.networking.k8s.io")

@@ -10,10 +10,10 @@ from kube.apiserver.endpoints.requestinfo import RequestInfo, request_info
 from kube.apiserver.http.messages import JSON, HandlerResponse, HttpRequest, HttpResponse
 from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.unpatched import asyncio
-from kube.testing.existing import hazards
-from kube.testing.existing.inventory import Inventory, Item, ServedResource
-from kube.testing.existing.journal import Journal
-from kube.testing.existing.upstream import Upstream, decode_object
+from kube.existing import hazards
+from kube.existing.inventory import Inventory, Item, ServedResource
+from kube.existing.journal import Journal
+from kube.existing.upstream import Upstream, decode_object
 
 _WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
 _STREAMS: Final = ("attach", "exec", "portforward", "proxy")

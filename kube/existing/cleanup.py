@@ -7,9 +7,9 @@ from typing import Any, Final
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import Clock
 from kube.base.unpatched import asyncio
-from kube.testing.existing.inventory import Inventory, Item
-from kube.testing.existing.journal import CRDS, Change, Journal
-from kube.testing.existing.upstream import Tree, Upstream
+from kube.existing.inventory import Inventory, Item
+from kube.existing.journal import CRDS, Change, Journal
+from kube.existing.upstream import Tree, Upstream
 
 TIMEOUT_SECONDS: Final = 180.0
 _POLL_SECONDS: Final = 0.1

@@ -3,8 +3,8 @@
 import re
 from typing import Final
 
-from kube.testing.existing.inventory import Inventory, Item
-from kube.testing.existing.upstream import Tree
+from kube.existing.inventory import Inventory, Item
+from kube.existing.upstream import Tree
 
 _AUTOSCALERS: Final = "horizontalpodautoscalers.autoscaling"
 _BOUND: Final = "pv.kubernetes.io/bind-completed"

@@ -101,7 +101,7 @@ class ExistingCluster:
             raise pytest.UsageError(f"{_FLAG}: {self._path} is not a file")
         # Neither Ctrl-C nor a signal for pytest's process group may end the cleanup.
         self._process = process = subprocess.Popen(  # noqa: S603  # runs this package
-            [sys.executable, "-P", "-m", "kube.testing.existing.process", self._path],
+            [sys.executable, "-P", "-m", "kube.existing.process", self._path],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             start_new_session=True,

@@ -4,9 +4,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from kube.apimachinery.patch.merge import create_merge_patch
-from kube.testing.existing.hazards import is_claim_of
-from kube.testing.existing.inventory import Inventory, Item
-from kube.testing.existing.upstream import Tree
+from kube.existing.hazards import is_claim_of
+from kube.existing.inventory import Inventory, Item
+from kube.existing.upstream import Tree
 
 CRDS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 _SERVER_FIELDS: Final = ("resourceVersion", "generation", "managedFields")
