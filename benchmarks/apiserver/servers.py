@@ -1,6 +1,7 @@
 """Starts Kubernetes' own programs on the loopback interface."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -12,6 +13,7 @@ from benchmarks.harness import BenchmarkError, Parser
 from kube.bench.http.connection import ApiEndpoint
 from kube.bench.processes import free_port
 from kube.bench.servers import Programs
+from kube.etcd.client.versions import ALLOWING_VARIABLE
 
 CLIENT_LIMITS = ("--kube-api-qps=5000", "--kube-api-burst=5000")
 COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -119,6 +121,7 @@ def find_etcd(given: Path | None, *folders: Path) -> Path:
 
 def start_etcd(cluster: Programs, program: Path) -> str:
     """Returns its host and port when it is healthy."""
+    os.environ[ALLOWING_VARIABLE] = "1"  # the data is thrown away, so any version will do
     address = f"127.0.0.1:{free_port()}"
     cluster.start(
         program,

@@ -185,6 +185,7 @@ async def connect_to_etcd(given: str | Etcd3Config, clock: Clock, parts: AsyncEx
     store = Etcd3Store(config, clock)
     parts.push_async_callback(store.aclose)
     await store.ready()
+    await store.require_safe_version()
     return store
 
 

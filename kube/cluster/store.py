@@ -12,6 +12,7 @@ from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.on_demand import LazyModule
 from kube.cluster.config import ClusterConfig
+from kube.cluster.ownership.other_kubernetes import require_no_other_kubernetes
 from kube.cluster.plan import StoreKind
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
@@ -52,7 +53,7 @@ class ClusterStore:
     async def open(self, system: ActorSystem, rng: SeededRandom) -> Store:
         """Starts the store, or connects to an external one.
 
-        Raises StoreError if etcd cannot be reached. May also raise DataDirectoryError, ListenError,
+        Raises StoreError if etcd cannot be reached. May also raise ConfigurationError, DataDirectoryError, ListenError,
         EtcdURLError, MissingGrpcDependencyError or SnapshotError.
         """
         path = cast("Path | None", self._config.data_dir)
@@ -67,6 +68,7 @@ class ClusterStore:
         if (callbacks := getattr(given, "failure_callbacks", None)) is not None:
             callbacks.append(system.on_root_failed)
             self._front.callback(callbacks.remove, system.on_root_failed)
+        await require_no_other_kubernetes(given)
         if path is not None:
             self.directory = await directories.open_directory(path, given, self._parts)
         return given

@@ -1,4 +1,4 @@
-"""A cluster serves what kube-apiserver has stored: from its etcd, and from a backup of that."""
+"""A cluster serves what kube-apiserver has stored: from a backup of its etcd, but never from that etcd itself."""
 
 import asyncio
 import subprocess
@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube import Client, Cluster
+from kube import Client, Cluster, ConfigurationError, open_store
 from kube.api.resources import ObjectHandler
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.serializer import DecodeError, encode
@@ -104,14 +104,32 @@ async def test_objects_are_served_as_before_and_can_be_changed(real: Any, tmp_pa
     backup, restored = tmp_path / "backup.db", tmp_path / "restored"
     await asyncio.to_thread(kube, "store", "snapshot", "save", backup, "--endpoint", endpoint)
     await asyncio.to_thread(kube, "store", "snapshot", "restore", backup, "--data-dir", restored)
-    stores: tuple[Any, ...] = ({"data_dir": restored, "replicas": 1}, {"store": f"etcd://{endpoint}"})
-    for store in stores:
-        async with Cluster(nodes=0, controllers=(), scheduler=False, **store) as cluster:
-            client = cluster.client
-            assert await objects(client) == served
-            await client.create({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}})
-            await client.patch("deployment", "web", {"spec": {"replicas": 2}})
-            await client.wait_for("deployment", "web", lambda found: found.spec.replicas == 2)
+    async with open_store(f"etcd://{endpoint}") as store:
+        before = await store.range(b"/kube-actors/", b"/kube-actors0")
+        with pytest.raises(ConfigurationError, match=r"another Kubernetes.*snapshot restore"):
+            await Cluster(store=f"etcd://{endpoint}", data_dir=tmp_path / "data").start()
+        assert (await store.range(b"/kube-actors/", b"/kube-actors0")).kvs == before.kvs == ()
+    async with Cluster(nodes=0, store=f"etcd://{endpoint}/beside") as cluster:
+        assert not await cluster.client.list("deployments")
+    async with Cluster(nodes=0, controllers=(), scheduler=False, data_dir=restored, replicas=1) as cluster:
+        client = cluster.client
+        assert await objects(client) == served
+        await client.create({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}})
+        await client.patch("deployment", "web", {"spec": {"replicas": 2}})
+        await client.wait_for("deployment", "web", lambda found: found.spec.replicas == 2)
+
+
+async def test_a_store_of_ours_is_refused_while_a_kube_apiserver_holds_its_lease() -> None:
+    async with open_store() as store:
+        async with Cluster(nodes=0, store=store):
+            pass
+        lease = await store.grant(3600)
+        await store.put(b"/registry/masterleases/192.0.2.10", b"k8s\0", lease.id)
+        with pytest.raises(ConfigurationError, match=r"kube-apiserver at 192\.0\.2\.10"):
+            await Cluster(nodes=0, store=store).start()
+        await store.revoke(lease.id)
+        async with Cluster(nodes=0, store=store):
+            pass
 
 
 def test_an_encrypted_value_names_the_flag_that_it_needs() -> None:

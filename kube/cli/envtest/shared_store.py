@@ -133,15 +133,24 @@ def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
             if prefix != PREFIX:
                 warn([f"--etcd-prefix: the objects are kept, but clients of etcd see only those of {PREFIX}"])
             return JournaledEtcdStore(folder, prefix)
-    if servers:
-        warn(
-            [
-                f"--etcd-servers has no effect: {servers} is not the etcd of kube envtest, so the data is lost when this process exits"
-            ]
-        )
-    elif prefix != PREFIX:
+    if prefix != PREFIX and not servers:
         warn(["--etcd-prefix has no effect without --etcd-servers"])
     return None
+
+
+def build_store_url(servers: str, prefix: str) -> str:
+    """Translates the flags for a real etcd. Raises CommandError."""
+    urls = [each.strip() for each in servers.split(",")]
+    if any("://" in each and not each.startswith("http://") for each in urls):
+        raise CommandError(
+            f"--etcd-servers: {servers} is not supported: name an etcd at http://, or use that of kube envtest"
+        )
+    hosts = ",".join(each.removeprefix("http://").rstrip("/") for each in urls)
+    prefix = "/" + prefix.strip("/")
+    if prefix == PREFIX:
+        return f"etcd://{hosts}"
+    warn([f"--etcd-prefix: clients of etcd find the objects below {prefix}{PREFIX}"])
+    return f"etcd://{hosts}{prefix}"
 
 
 @contextmanager

@@ -1,5 +1,6 @@
 """Implements the store interface of ``kv.py`` on a real etcd."""
 
+import os
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import aclosing, suppress
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from kube.base.clock import Clock, get_underlying_clock
 from kube.base.durations import Span
+from kube.etcd.client import versions
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, NO_OP, EtcdClient
 from kube.etcd.client.config import Etcd3Config
 from kube.etcd.client.convert import EtcdMessageConverter
@@ -78,6 +80,15 @@ class Etcd3Store(StoreClient):
     async def ready(self) -> None:
         """Raises StoreError if no endpoint responds within the request timeout."""
         await self._client.current_revision()
+
+    async def require_safe_version(self) -> None:
+        """Raises StoreError if the member that responds is known to lose data."""
+        if os.environ.get(versions.ALLOWING_VARIABLE) == "1":
+            return
+        with suppress(AccessDeniedError):  # only versions without those defects show this to root alone
+            status = await self._client.call(MAINTENANCE + "Status", messages.StatusRequest())
+            listed = await self._client.call(CLUSTER + "List", messages.MemberListRequest())
+            versions.require_safe_version(status.version, sum(not each.isLearner for each in listed.members))
 
     async def aclose(self) -> None:
         """Ends all watches and fails all requests."""
