@@ -8,6 +8,7 @@ from kube.base.concurrency.tasks import TaskOwner, wait_for_task
 from kube.base.concurrency.virtual_process import CURRENT_PROCESS
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
+from kube.client.kubeconfig.environment import CURRENT_POD
 
 _MAX_WAIT_SECONDS: Final = 60.0
 """An earlier change may never end, for example if a policy rejects its Node."""
@@ -40,6 +41,7 @@ class ClusterChanges:
             raise RuntimeError("the cluster is not running")
         context = copy_context()
         context.run(CURRENT_PROCESS.set, None)  # on virtual time, a pod may kill its own node
+        context.run(CURRENT_POD.set, None)
         task = context.run(self._tasks.start, change(), name=subject)
         self._running[task] = subject
         task.add_done_callback(self._running.pop)

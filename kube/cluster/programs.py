@@ -25,7 +25,7 @@ from kube.cri.programs.rules import has_rule
 from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.programs.volumes import open_provisioned_volumes
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
-from kube.sdk.programs.program import PodProgram, connect_over_https, require_token
+from kube.sdk.programs.program import connect_over_https, enter_shared_process, require_token
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class ClusterPrograms:
             config.image_rules,
             system.clock,
             api.get_url_and_ca,
-            partial(PodProgram, connect=self._create_pod_client),
+            partial(enter_shared_process, connect=self._create_pod_client),
             network=self._create_network(nodes),
             prints_logs=config.print_logs,
             fits_machine=config.fit_machine,

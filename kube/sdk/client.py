@@ -62,6 +62,7 @@ from kube.client.isolation import wait_for_time_to_convert
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_user_class, is_user_class
 from kube.client.kubeconfig import kubeconfig
+from kube.client.kubeconfig.environment import CURRENT_POD
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.kubeconfig.reloading import follow_credentials
 from kube.client.resumable import PendingCalls, cancel_calls
@@ -203,8 +204,12 @@ class Client(TypedClient):
         """Returns an HTTP client for a kubeconfig object or file. The default is ``$KUBECONFIG`` or the
         kubeconfig in the home directory. If the file gets a new certificate or token, the client uses it.
 
+        In a coroutine that runs as a pod, the default is a client like ``pod.client``.
         Raises KubeconfigError if the kubeconfig is missing or invalid.
         """
+        is_default = cls is Client and path is None and context is None and resources is None
+        if is_default and (pod := CURRENT_POD.get()) and pod.create_client:
+            return cast("Self", pod.create_client())
         config = path if isinstance(path, Kubeconfig) else kubeconfig.load(path)
         connection = config.checked_connection(context)
         transport = HTTPTransport(connection, credentials=follow_credentials(config, context, connection))

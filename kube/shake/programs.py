@@ -27,6 +27,7 @@ from kube.client.errors import ConnectionFailedError
 from kube.client.interface import ApiRequest, WatchHandle, WatchSink
 from kube.client.isolation import CopyingTransport
 from kube.client.kubeconfig import kubeconfig
+from kube.client.kubeconfig.environment import CLUSTER_VARIABLE_PREFIXES
 from kube.sdk.client import Client
 from kube.shake.core.report import shorten_go_stack_traces
 from kube.shake.settings import Command, ShakeSetupError
@@ -42,8 +43,6 @@ _SIMULATED_WRITE_LATENCY_SECONDS: Final = 0.005
 """The latency added to each API write of an operator or test that runs as an async function. Without it, an
 endless loop of writes would keep virtual time from advancing.
 """
-_CLUSTER_ENV_PREFIXES: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
-"""Prefixes of the environment variables that override $KUBECONFIG in client libraries."""
 
 
 class RestartableProgram(Protocol):
@@ -178,7 +177,9 @@ def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str,
         for entry in Path.home().iterdir():
             if entry.name != ".kube":
                 (home / entry.name).symlink_to(entry)
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(_CLUSTER_ENV_PREFIXES)}
+    kept = {
+        name: value for name, value in os.environ.items() if not name.startswith(CLUSTER_VARIABLE_PREFIXES)
+    }
     direct = ",".join(filter(None, ("127.0.0.1", kept.get("NO_PROXY") or kept.get("no_proxy"))))
     return kept | {
         "KUBECONFIG": str(home / ".kube/config"),

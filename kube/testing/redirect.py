@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, cast
@@ -15,16 +16,11 @@ import pytest
 
 from kube.base.private_files import private_temporary_directory
 from kube.base.unpatched import asyncio
+from kube.client.kubeconfig.environment import select_cluster_variables
 
 _DEFAULT_PATH: Final = "~/.kube/config"
 _OFFICIAL_VARIABLE: Final = "KUBE_CONFIG_DEFAULT_LOCATION"
 """The official client and its forks copy $KUBECONFIG here when they are imported, even during an earlier test."""
-_OVERRIDING_VARIABLES: Final = (
-    "HELM_KUBEAPISERVER",
-    "HELM_KUBECONTEXT",
-    "KUBERNETES_MASTER",
-    "KUBERNETES_SERVICE_HOST",  # many programs try their pod's cluster first
-)
 _BLOCKING_FILE: Final = "no-cluster"
 _NO_ADDRESS: Final = (
     "the test's cluster has no address; use the fixture kube_server, or the marker "
@@ -35,6 +31,7 @@ _NO_ADDRESS: Final = (
 @contextmanager
 def redirecting_clients(kubeconfig: str) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
+        _patch_multiprocessing()
         _redirect_clients(patch, kubeconfig, is_usable=True)
         yield
 
@@ -53,17 +50,33 @@ def blocking_clients() -> Iterator[Path]:
         (path := folder / _BLOCKING_FILE).write_text(
             json.dumps(config | {"clusters": [], "contexts": [], "users": []})
         )
+        _patch_multiprocessing()
         _redirect_clients(patch, str(path), is_usable=False)
         yield folder
+
+
+@cache
+def _patch_multiprocessing() -> None:
+    from kube.testing.workers import pass_on_cluster_variables  # noqa: PLC0415  # lazy import: keeps pytest's startup fast
+
+    pass_on_cluster_variables(_redirect_worker)
+
+
+def _redirect_worker(variables: dict[str, str]) -> None:
+    path = variables.get("KUBECONFIG") or _DEFAULT_PATH
+    is_usable = Path(path).name != _BLOCKING_FILE and Path(path).is_file()
+    _redirect_clients(pytest.MonkeyPatch(), path, is_usable=is_usable)
+    del os.environ["KUBECONFIG"]
+    os.environ.update(variables)
 
 
 def _redirect_clients(patch: pytest.MonkeyPatch, kubeconfig: str, *, is_usable: bool) -> None:
     """Replaces $KUBECONFIG, and each module's variables that are named after it and hold the outer path."""
     default = os.path.expanduser(_DEFAULT_PATH)  # noqa: PTH111  # Path raises if there is no home directory
     outer = {os.environ.get("KUBECONFIG") or default, default, str(Path(default)), _DEFAULT_PATH}
+    for name in select_cluster_variables(os.environ):
+        patch.delenv(name)
     patch.setenv("KUBECONFIG", kubeconfig)
-    for name in _OVERRIDING_VARIABLES:
-        patch.delenv(name, raising=False)
     # kr8s returns the first client that a thread has created, whichever kubeconfig is current.
     if hasattr(kr8s_api := getattr(sys.modules.get("kr8s._api"), "Api", None), "_instances"):
         patch.setattr(kr8s_api, "_instances", {})

@@ -137,3 +137,64 @@ def test_under_every_fixture_a_default_client_reaches_the_tests_cluster_or_none(
         check=False,
     )
     assert "10 passed in" in done.stdout, done.stdout
+
+
+WORKER_TESTS = """
+import multiprocessing, os, pytest
+from concurrent.futures import ProcessPoolExecutor
+
+OUTER = os.environ["KUBECONFIG"]
+CONTEXTS = [multiprocessing.get_context(each) for each in multiprocessing.get_all_start_methods()]
+
+def read(_=None):
+    return os.environ["KUBECONFIG"], os.environ.get("HELM_KUBECONTEXT")
+
+def send(connection):
+    connection.send(read())
+
+def choose():
+    os.environ["KUBECONFIG"] = "chosen"
+
+@pytest.fixture(scope="session")
+def ask_old_workers():
+    with CONTEXTS[0].Pool(1) as pool, ProcessPoolExecutor(1) as executor:
+        yield lambda: {
+            pool.apply(read), *pool.map(read, [1]), *pool.imap(func=read, iterable=[1]),
+            executor.submit(read).result(), *executor.map(read, [1]),
+        }
+
+def ask_new_worker():
+    receiver, sender = multiprocessing.Pipe()
+    with receiver, sender:
+        process = multiprocessing.Process(target=send, args=[sender])
+        process.start()
+        process.join()
+        return receiver.recv()
+
+def test_before(ask_old_workers):
+    assert {ask_new_worker(), *ask_old_workers()} == {(OUTER, "production")}
+
+@pytest.mark.parametrize("repetition", [1, 2])
+def test_during(kube_server, ask_old_workers, repetition):
+    assert {ask_new_worker(), *ask_old_workers()} == {(kube_server.kubeconfig, None)}
+
+def test_afterwards(ask_old_workers):
+    assert {ask_new_worker(), *ask_old_workers()} == {(OUTER, "production")}
+
+@pytest.mark.parametrize("context", CONTEXTS)
+def test_own_choice(kube_kubeconfig, context):
+    with ProcessPoolExecutor(1, context, choose) as executor:
+        assert executor.submit(read).result() == ("chosen", None)
+"""
+
+
+@pytest.mark.long
+def test_workers_of_multiprocessing_follow_the_current_test(tmp_path):
+    (tmp_path / "test_workers.py").write_text(WORKER_TESTS)
+    (tmp_path / "own").touch()
+    outer = {
+        "KUBECONFIG": str(tmp_path / "own"),
+        "HELM_KUBECONTEXT": "production",
+        **home_variables(tmp_path),
+    }
+    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, env=os.environ | outer, check=True)

@@ -37,7 +37,7 @@ from kube.cri.runtimes import SIMULATED, choose_runtime_for_rules
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
-from kube.sdk.programs.program import PodProgram
+from kube.sdk.programs.program import enter_shared_process
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
 
 if TYPE_CHECKING:
@@ -135,7 +135,11 @@ async def _create_program_runner(
     directories = PodDirectories(None if folder is None else Path.cwd() / folder)
     connection = transport.connection
     runner = HostProgramRunner(
-        rules, clock, lambda: (connection.server, connection.ca), PodProgram, directories=directories
+        rules,
+        clock,
+        lambda: (connection.server, connection.ca),
+        enter_shared_process,
+        directories=directories,
     )
     if folder is not None:
         with suppress(ApiError):  # the node must also start while the API server is down

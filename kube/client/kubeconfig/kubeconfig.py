@@ -37,6 +37,7 @@ from kube.client.kubeconfig.connection import (
     build_connection,
     decode_kubeconfig_entry,
 )
+from kube.client.kubeconfig.environment import CURRENT_POD, NO_ADDRESS
 from kube.client.kubeconfig.writer import lock_kubeconfig, write_yaml
 
 if TYPE_CHECKING:
@@ -228,10 +229,15 @@ def load(
     """Loads the given file, or else the files from ``default_paths``. Outside a pod, at least one file
     must exist.
 
-    In a pod without a kubeconfig, the only context is the pod's ServiceAccount. Raises KubeconfigError.
+    In a pod without a kubeconfig, the only context is the pod's ServiceAccount. A coroutine that runs as a pod
+    gets that pod's kubeconfig, and never the host's. Raises KubeconfigError.
     """
     if path is not None:
         return _load_file(expand_path(path))
+    if environ is None and (pod := CURRENT_POD.get()) is not None:
+        if not pod.variables:
+            raise KubeconfigError(NO_ADDRESS)
+        environ = pod.variables
     environ = os.environ if environ is None else environ
     paths = default_paths(environ)
     found: list[Kubeconfig] = []
@@ -357,8 +363,16 @@ def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) 
                 indexes = [index for index, entry in enumerate(section or ()) if entry["name"] == at[1]]
                 section, steps = indexes, (at[0], *indexes, at[0].removesuffix("s"), at[2])
             if section:
-                return str(config_files.build_error_at_field_path(path.read_bytes(), str(path), steps, why))
+                return str(
+                    config_files.build_error_at_field_path(_read_named_file(path), str(path), steps, why)
+                )
     return config_files.format_with_location(", ".join(map(str, files)), 0, "", why)
+
+
+def _read_named_file(path: Path) -> bytes:
+    """A pod's code can't open the host's kubeconfig, but this client reads it there only if it was told to."""
+    with CURRENT_POD.set(None):
+        return path.read_bytes()
 
 
 def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kubeconfig]:
@@ -366,7 +380,7 @@ def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kub
     ``alone``, which is for a file that will be rewritten, they are an error, and so is YAML without a kubeconfig's fields.
     """
     try:
-        data = path.read_bytes()
+        data = _read_named_file(path)
     except FileNotFoundError:
         raise ConfigNotFoundError(f"Config not found: {path}", path) from None
     except OSError as error:

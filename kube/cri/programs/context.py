@@ -45,6 +45,10 @@ class ContainerContext(Struct, frozen=True, kw_only=True):
     pod: Pod | None = None
     """The Pod object. Only simulated nodes provide it."""
     launch: PodProcessLaunchHooks | None = None
+    server: str = ""
+    """The API server's URL, if the coroutine shares a process with its node and the server listens."""
+    kubeconfig: str = ""
+    """The file that the node has written for that server."""
     cleanups: list[Callable[[], Coroutine[Any, Any, None]]] = field(default_factory=list)
     """The functions that the runtime calls after the container has exited."""
 

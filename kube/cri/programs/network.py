@@ -76,7 +76,9 @@ class LoopbackNetwork:
         """Returns what runs on the event loop for a rule, or None if it needs a process. Raises RuntimeServiceError."""
         return rule.run
 
-    def create_process(self, pod: ProgramPod, context: ContainerContext) -> VirtualProcess | None:  # noqa: ARG002  # for subclasses
+    def create_process(
+        self, _pod: ProgramPod, _context: ContainerContext, _rule: ImageRule, /
+    ) -> VirtualProcess | None:
         return None
 
     async def dial_from_node(

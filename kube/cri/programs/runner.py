@@ -42,14 +42,17 @@ Access = Callable[[], tuple[str, bytes] | None]
 
 
 class HostProgramRunner:
-    """Runs the host programs for all nodes of a cluster. ``wrap_context`` builds the argument of a coroutine."""
+    """Runs the host programs for all nodes of a cluster.
+
+    ``enter_pod`` is called in the task of each coroutine, and returns its argument.
+    """
 
     def __init__(
         self,
         rules: Sequence[ImageRule],
         clock: Clock,
         access: Access,
-        wrap_context: Callable[[ContainerContext], object] = lambda context: context,
+        enter_pod: Callable[[ContainerContext], object] = lambda context: context,
         *,
         network: LoopbackNetwork | None = None,
         directories: PodDirectories | None = None,
@@ -66,7 +69,7 @@ class HostProgramRunner:
         self.rules = rules
         self._clock = clock
         self._access = access
-        self._wrap_context = wrap_context
+        self._enter_pod = enter_pod
         self._tasks = HostTaskOwner("programs")
         self._cleanups = TaskOwner("cleanup of programs")
         self._requests = RequestTotal(self.output, fits_machine=fits_machine)
@@ -202,7 +205,7 @@ class HostProgramRunner:
             return await self._processes.start(rule, sandbox, pod, program, variables)
         context = self._build_context(rule, sandbox, pod, program)
         program.resources.callback(self._clean_up_coroutine, pod, program, context)
-        program.virtual_process = self.network.create_process(pod, context)
+        program.virtual_process = self.network.create_process(pod, context, rule)
         return partial(self._run_coroutine, function, context, program)
 
     def _build_context(
@@ -216,7 +219,8 @@ class HostProgramRunner:
         variables |= rewriter.rewrite_environment(dict(container.envs))
         if list_proxy_exemptions(os.environ):  # a coroutine has no no_proxy of its own
             variables = {name: SERVICE_IP_PATTERN.sub(LOOPBACK, value) for name, value in variables.items()}
-        variables |= self._build_api_access_env(sandbox, container)
+        api_access = self._build_api_access_env(sandbox, container)
+        variables |= api_access
         variables |= build_rule_environment(rule, container, variables, host_port)
 
         def build_command(own: Sequence[str]) -> list[str]:
@@ -230,6 +234,7 @@ class HostProgramRunner:
                 for hint in explain_failure(error, text, variables):
                     program.log.write_lines(hint, stream)
 
+        server, _ = self._access() or ("", b"")
         return ContainerContext(
             name=sandbox.name,
             namespace=sandbox.namespace,
@@ -243,6 +248,8 @@ class HostProgramRunner:
             write_log=write_log,
             is_killed=lambda: program.is_killed,
             pod=pod.spec,
+            server=server,
+            kubeconfig=api_access.get("KUBECONFIG", ""),
             launch=PodProcessLaunchHooks(
                 build_command, program.adopt_process_session, partial(self.resolve_port, pod.uid)
             ),
@@ -258,7 +265,7 @@ class HostProgramRunner:
     async def _run_coroutine(
         self, run: PodFunction, context: ContainerContext, program: ContainerProcessOrTask
     ) -> None:
-        main = partial(run_to_exit_code, run, self._wrap_context(context), context.write_log)
+        main = partial(run_to_exit_code, run, self._enter_pod(context), context.write_log)
         process = program.virtual_process
         try:
             program.exit_code = await (main() if process is None else process.run(main, program.log))

@@ -15,11 +15,12 @@ if TYPE_CHECKING:
     from kube.cri.programs.processes import launcher
     from kube.sdk import client as clients
     from kube.sdk.client import Client
+    from kube.sdk.programs import host_clusters, serving
     from kube.sdk.programs import logger as loggers
-    from kube.sdk.programs import serving
 else:
     # Every cluster imports this module.
     clients = LazyModule("kube.sdk.client")
+    host_clusters = LazyModule("kube.sdk.programs.host_clusters")
     launcher = LazyModule("kube.cri.programs.processes.launcher")
     loggers = LazyModule("kube.sdk.programs.logger")
     network = LazyModule("kube.cri.programs.network")
@@ -119,3 +120,11 @@ class PodProgram:
             threads=threads,
             owns_process=self._context.owns_process,
         )
+
+
+def enter_shared_process(
+    context: "ContainerContext", connect: "Callable[[ContainerContext], Client]" = connect_over_https
+) -> PodProgram:
+    """Prepares the current task for a coroutine that shares its process with the host program."""
+    host_clusters.enter_pod(context, connect)
+    return PodProgram(context, connect)

@@ -5,7 +5,7 @@ import decimal
 import itertools
 import re
 import signal
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -84,6 +84,8 @@ class SimulatedProcess:
         self.end_time = 0.0
         self.sockets: dict[OwnedSocket, None] = {}
         self.environment: Mapping[str, str] = {}
+        self.localhost_ports: Sequence[int] = ()
+        """The ports at which ``localhost`` leads to the real machine."""
         self.write_log: Callable[[str, Any], None] = lambda *_: None
         self.signal_handlers: dict[int, Callable[[], object]] = {}
         """Each function schedules the container's own handler."""

@@ -127,11 +127,14 @@ class VirtualPodNetwork(LoopbackNetwork):
             self._stack.rule_usage.functions.append(rule.run)
         return rule.run or partial(_run_application, rule)
 
-    def create_process(self, pod: ProgramPod, context: ContainerContext) -> SimulatedProcess:
+    def create_process(
+        self, pod: ProgramPod, context: ContainerContext, rule: ImageRule, /
+    ) -> SimulatedProcess:
         host = self._hosts[pod.uid]
         delay = self._rng.uniform(0, self._stack.max_start_delay)
         process = self._stack.create_process(host, f"container {context.container} of {host}", delay)
         process.environment = context.environment
+        process.localhost_ports = rule.localhost_ports
         process.write_log = context.write_log
         self._note_ignored_settings(pod, context)
         return process

@@ -249,17 +249,25 @@ class NetworkStack:
             raise build_os_error(
                 errno.ECONNREFUSED, f"{target} listens only on {next(iter(bound))}, not on 0.0.0.0"
             )
+        is_loopback = ip.startswith("127.")
+        address, relay_host = target.get_real_server(), target
+        if is_loopback and port in process.localhost_ports:
+            address, relay_host = ("localhost", port), self.test_host  # that server outlives the pod
         if listener is not None and listener.is_listening:
             owner = listener.process
             accept = listener.enqueue
-        elif target.has_power and (address := target.get_real_server()):
-            if target not in self._relay_processes:
-                self._relay_processes[target] = self.create_process(target, f"the relay of {target}")
-            owner = self._relay_processes[target]
+        elif target.has_power and address:
+            if relay_host not in self._relay_processes:
+                relay = self.create_process(relay_host, f"the relay of {relay_host}")
+                self._relay_processes[relay_host] = relay
+            owner = self._relay_processes[relay_host]
             accept = partial(self.real_servers.add_relay, address, self.real_servers.connect(address))
         else:
-            raise build_os_error(errno.ECONNREFUSED, f"{target} does not listen on port {port}")
-        local = LOOPBACK if ip.startswith("127.") else process.host.ip, process.host.next_ephemeral_port()
+            reason = f"{target} does not listen on port {port}"
+            if is_loopback and target is not self.test_host:
+                reason += f". To reach your machine's server, set localhostPorts: [{port}] in the rule"
+            raise build_os_error(errno.ECONNREFUSED, reason)
+        local = LOOPBACK if is_loopback else process.host.ip, process.host.next_ephemeral_port()
         client = ConnectedSocket(self, process, (local, dialed), path)
         accept(ConnectedSocket(self, owner, (endpoint, local), path, client))
         return client

@@ -20,6 +20,7 @@ from kube.simulation.patches.loop import get_loop
 from kube.simulation.scope import SCOPE, use_real_functions
 
 _DONT_WAIT: Final[int] = getattr(socket, "MSG_DONTWAIT", 0)
+_DISCARD_PORT: Final = 9
 
 # Look-ups
 
@@ -66,13 +67,25 @@ def get_name_info(_: Any, address: Any, flags: int) -> tuple[str, str]:
 
 
 def is_for_host(address: Any) -> bool:
-    """Returns whether the address is local, and no server of the simulation has it."""
+    """Returns whether the address is a Unix socket's, or the test's own localhost without a simulated server."""
     if not isinstance(address, tuple):
         return True
-    if not _resolve(address[0])[0].startswith("127."):
-        return False
-    host = get_loop().network.get_caller().host
-    return not (address[1] in host.listeners or host.get_real_server())
+    network = get_loop().network
+    host = network.get_caller().host
+    return host is network.test_host and _is_loopback(address) and address[1] not in host.listeners
+
+
+def _is_loopback(address: Any) -> bool:
+    return _resolve(address[0])[0].startswith("127.")
+
+
+def _call_with_datagram_address(real: Any, sock: socket.socket, *arguments: Any) -> Any:
+    """For a pod's localhost. As in a container where nothing listens, the sender gets no error."""
+    *data, address = arguments
+    if address[1] in get_loop().network.get_caller().localhost_ports:
+        return _call_host(real, sock, *arguments)
+    with use_real_functions():
+        return real(sock, *data, ("localhost", _DISCARD_PORT))
 
 
 def _call_host(real: Any, sock: socket.socket, *arguments: Any) -> Any:
@@ -105,6 +118,9 @@ def connect(real: Any, sock: socket.socket, address: Any) -> None:
     if is_for_host(address):
         _call_host(real, sock, address)
         return
+    if sock.type == socket.SOCK_DGRAM and _is_loopback(address):
+        _call_with_datagram_address(real, sock, address)
+        return
     if sock.gettimeout() == 0:
         raise loop.findings.refuse(
             "connect on a non-blocking socket", f"use asyncio's streams, or {REAL_TIME_ADVICE}"
@@ -126,9 +142,11 @@ def connect_with_status(_: Any, sock: socket.socket, address: Any) -> int:
 
 
 def send_datagram(real: Any, sock: socket.socket, *arguments: Any) -> Any:
-    if not is_for_host(arguments[-1]):
+    if is_for_host(arguments[-1]):
+        return _call_host(real, sock, *arguments)
+    if not _is_loopback(arguments[-1]):
         raise get_loop().findings.refuse("sendto", f"the network has no UDP. Use TCP, or {REAL_TIME_ADVICE}")
-    return _call_host(real, sock, *arguments)
+    return _call_with_datagram_address(real, sock, *arguments)
 
 
 def send_message(real: Any, sock: socket.socket, buffers: Any, *arguments: Any) -> Any:

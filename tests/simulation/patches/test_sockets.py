@@ -13,7 +13,9 @@ import aiohttp
 import pytest
 from aiohttp import web
 
+from kube import ImageRule
 from kube.simulation.scope import use_real_functions
+from tests.cri.programs.workloads import build_pod
 from tests.platforms import needs
 from tests.simulation.network import pods
 from tests.simulation.patches.runs import simulate, simulation
@@ -276,3 +278,62 @@ async def test_waiting_connections_are_accepted_in_order():
         for client in [socket.create_connection(server.getsockname()) for _ in range(3)]:
             with client, server.accept()[0] as peer:
                 assert peer.getpeername() == client.getsockname()
+
+
+async def send_blocking(port):
+    with socket.create_connection(("localhost", port)) as client:
+        client.sendall(b"x")
+
+
+async def send_with_asyncio(port):
+    _, writer = await asyncio.open_connection("localhost", port)
+    with closing(writer):
+        writer.write(b"x")
+
+
+async def send_datagram(port):
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.sendto(b"x", ("localhost", port))
+        client.connect(("127.0.0.1", port))
+
+
+def send_from_pod(send, port, **rule):
+    """Returns the pod's log."""
+
+    async def test(kube_cluster):
+        await kube_cluster.client.apply(build_pod(spec={"restartPolicy": "Never"}))
+        await kube_cluster.client.wait_for("pod/web", lambda pod: pod.status.phase == "Succeeded")
+        await asyncio.sleep(1)
+        logs.append(await kube_cluster.client.logs("pod/web"))
+
+    async def main(pod):
+        try:
+            await send(port)
+        except ConnectionRefusedError as error:
+            pod.log(error)
+
+    logs = []
+    simulate(test, programs=[ImageRule(image="web", run=main, **rule)])
+    return logs[0]
+
+
+@pytest.mark.parametrize("send", [send_blocking, send_with_asyncio])
+def test_a_pod_reaches_the_machines_server_only_at_the_ports_of_its_rule(send):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        assert f"localhostPorts: [{port}]" in send_from_pod(send, port, localhost_ports=[port - 1])
+        assert select.select([server], [], [], 0)[0] == []
+        assert send_from_pod(send, port, localhost_ports=[port]) == ""
+        with server.accept()[0] as peer:
+            assert peer.recv(1) == b"x"
+
+
+def test_a_pods_datagram_reaches_the_machines_server_only_at_the_ports_of_its_rule():
+    with socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind(("127.0.0.1", 0))
+        port = server.getsockname()[1]
+        assert send_from_pod(send_datagram, port) == ""
+        assert select.select([server], [], [], 0)[0] == []
+        with pytest.warns(RuntimeWarning, match="real host"):
+            send_from_pod(send_datagram, port, localhost_ports=[port])
+        assert server.recv(1) == b"x"

@@ -1,0 +1,35 @@
+"""What decides the cluster that a client with default settings reaches: environment variables, or the current pod."""
+
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from typing import Any, Final, NamedTuple
+
+CLUSTER_VARIABLE_PREFIXES: Final = (
+    "KUBECONFIG",
+    "KUBE_CONFIG_PATH",
+    "KUBERNETES_MASTER",
+    "KUBERNETES_SERVICE_",  # many programs try their pod's cluster first
+    "HELM_KUBE",
+)
+
+
+def select_cluster_variables(environment: Mapping[str, str]) -> dict[str, str]:
+    """Returns the variables by which kubectl, Helm, Terraform or a client library would choose a cluster."""
+    return {name: value for name, value in environment.items() if name.startswith(CLUSTER_VARIABLE_PREFIXES)}
+
+
+class PodAccess(NamedTuple):
+    """How a coroutine that runs as a container reaches a cluster. ``os.environ`` can't say: it is the host's."""
+
+    server: str
+    """The URL of the pod's API server, or an empty string if it does not listen."""
+    variables: Mapping[str, str]
+    """The pod's own ``$KUBECONFIG`` and related variables."""
+    create_client: Callable[[], Any] | None
+    """Returns a new ``Client``. It is None if the pod's spec or rule names a kubeconfig."""
+
+
+CURRENT_POD: Final[ContextVar[PodAccess | None]] = ContextVar("kube_pod", default=None)
+"""Is set in a coroutine that runs as a container, and in the tasks that it starts."""
+
+NO_ADDRESS: Final = "the cluster of this pod has no address: use pod.client, or pass listen= to the Cluster"

@@ -1,0 +1,157 @@
+"""Keeps a coroutine that runs as a container away from the clusters of the host program's user.
+
+A coroutine shares ``os.environ`` and the home directory with the host, whose own code must keep both. So nothing is
+replaced. Our client asks ``CURRENT_POD``, and an audit hook, which acts only where that is set, covers other
+libraries' clients and subprocesses. Python can't remove such a hook, so it is added only when the first pod starts.
+"""
+
+import errno
+import os
+import re
+import sys
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Any, Final
+
+from kube.client.errors import KubeconfigError
+from kube.client.kubeconfig import kubeconfig
+from kube.client.kubeconfig.environment import CURRENT_POD, NO_ADDRESS, PodAccess, select_cluster_variables
+from kube.client.kubeconfig.in_cluster import SERVICE_ACCOUNT_DIR
+from kube.cri.programs.context import ContainerContext
+
+_NO_KUBECONFIG: Final = str(Path(os.devnull, re.sub(r"\W+", "-", NO_ADDRESS)))
+"""kubectl fails for a path below a file, and prints it. For a missing file, it would try localhost:8080."""
+_CLUSTER_COMMAND: Final = re.compile(r"\b(kubectl|helm|kube|oc)\b")
+
+
+def enter_pod(context: ContainerContext, connect: Callable[[ContainerContext], Any]) -> None:
+    """Makes the current task, and those that it starts, clients of the pod's cluster."""
+
+    def create_client() -> Any:
+        client = connect(context)
+        context.cleanups.append(client.aclose)
+        return client
+
+    server = context.server
+    if context.environment.get("KUBECONFIG", "") != context.kubeconfig:
+        access = PodAccess(server, {"KUBECONFIG": context.environment["KUBECONFIG"]}, None)
+    elif server:
+        access = PodAccess(server, select_cluster_variables(context.environment), create_client)
+    else:
+        access = PodAccess(server, {}, create_client)
+    _add_hooks()
+    CURRENT_POD.set(access)
+
+
+@cache
+def _add_hooks() -> None:
+    sys.addaudithook(_on_audit_event)
+    if sys.platform != "win32":  # uvloop raises no audit event for a subprocess, but calls these around it
+        os.register_at_fork(
+            before=_redirect_inherited_variables, after_in_parent=_restore_inherited_variables
+        )
+
+
+def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
+    """Runs for every audit event of the host, even for ``id()``, so it must return quickly."""
+    if event in _HANDLERS and (pod := CURRENT_POD.get()) is not None:
+        _HANDLERS[event](pod, *arguments)
+
+
+def _check_file(pod: PodAccess, path: Any, *_: object) -> None:
+    if isinstance(path, int):
+        return
+    path = os.fsdecode(path)
+    if _is_host_service_account(path) or (_is_host_kubeconfig(path) and not _may_use(pod, path)):
+        remedy = 'use pod.client, or give the client the file pod.environment["KUBECONFIG"]'
+        raise PermissionError(
+            errno.EACCES,
+            f"a pod may not use the credentials of the program that embeds its cluster: {remedy}"
+            + ("" if pod.server else ", which needs Cluster(listen=...)"),
+            path,
+        )
+
+
+def _is_host_service_account(path: str) -> bool:
+    """The token stays readable, because a client that the host has lent to the pod reads it again and again."""
+    named = Path(path)
+    return named.parent == SERVICE_ACCOUNT_DIR and named.name != "token" and named.exists()
+
+
+def _is_host_kubeconfig(path: str) -> bool:
+    # The official client reads $KUBECONFIG when it is imported, so it may use the home directory all the same.
+    home = os.path.expanduser("~/.kube/config")  # noqa: PTH111  # Path raises if there is no home directory
+    return _is_listed(path, os.pathsep.join((home, os.environ.get("KUBECONFIG", ""))))
+
+
+def _may_use(pod: PodAccess, path: str) -> bool:
+    """Under a fixture, for example, $KUBECONFIG leads to the pod's own cluster, or to none."""
+    if _is_listed(path, pod.variables.get("KUBECONFIG", "")):
+        return True
+    with suppress(KubeconfigError):
+        config = kubeconfig.load(path)
+        return not config.clusters or config.connection().server == pod.server
+    return False
+
+
+def _is_listed(path: str, listed: str) -> bool:
+    name = Path(path).name
+    for each in listed.split(os.pathsep):
+        if each.endswith(name):
+            with suppress(OSError):
+                if os.path.samefile(path, os.path.expanduser(each)):  # noqa: PTH111, PTH121  # as above
+                    return True
+    return False
+
+
+def _redirect_subprocess(pod: PodAccess, _executable: Any, _args: Any, _cwd: Any, environment: Any) -> None:
+    """The event comes from ``Popen`` just before it uses its variable ``env``, and has no way to return a value."""
+    frame = sys._getframe(2)  # noqa: SLF001  # despite its name, it is documented
+    frame.f_locals["env"] = _redirect_environment(pod, os.environ if environment is None else environment)
+
+
+def _redirect_inherited_variables() -> None:
+    """A child inherits the variables of the C library. ``os.environ`` is a copy of them, and stays as it is."""
+    if (pod := CURRENT_POD.get()) is not None:
+        _replace_inherited_variables(os.environ, _redirect_environment(pod, os.environ))
+
+
+def _restore_inherited_variables() -> None:
+    if (pod := CURRENT_POD.get()) is not None:
+        _replace_inherited_variables(_redirect_environment(pod, os.environ), os.environ)
+
+
+def _replace_inherited_variables(old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    for name in select_cluster_variables(old).keys() - new.keys():
+        os.unsetenv(name)
+    for name, value in select_cluster_variables(new).items():
+        os.putenv(name, value)
+
+
+def _redirect_environment(pod: PodAccess, given: Mapping[Any, Any]) -> dict[str, str]:
+    """Replaces the variables that came from the host. Those that the pod's code has set itself stay."""
+    environment = {os.fsdecode(name): os.fsdecode(value) for name, value in given.items()}
+    for name, value in select_cluster_variables(os.environ).items():
+        if environment.get(name) == value:
+            del environment[name]
+    if environment.get("KUBECONFIG"):
+        return environment
+    return environment | {"KUBECONFIG": _NO_KUBECONFIG, **pod.variables}
+
+
+def _check_shell_command(_: PodAccess, command: str | bytes) -> None:
+    if found := _CLUSTER_COMMAND.search(os.fsdecode(command)):
+        raise PermissionError(
+            errno.EACCES,
+            f"under os.system, {found[0]} would reach your own cluster: use subprocess.run, "
+            "which gives it the pod's cluster",
+        )
+
+
+_HANDLERS: Final[Mapping[str, Callable[..., None]]] = {
+    "open": _check_file,
+    "subprocess.Popen": _redirect_subprocess,
+    "os.system": _check_shell_command,
+}
