@@ -21,7 +21,7 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
     "cert-dir": {"type": click.Path(path_type=Path, file_okay=False), "help": "The directory with apiserver.crt and apiserver.key. They are generated if they are missing."},
     "tls-cert-file": {"type": _FILE, "help": "The server's certificate, in place of that in --cert-dir."},
     "tls-private-key-file": {"type": _FILE, "help": "Its key."},
-    "etcd-servers": {"default": "", "help": "The etcd of kube envtest, or a real one without TLS. It keeps the objects for the next start."},
+    "etcd-servers": {"default": "", "help": "The etcd of kube envtest, which keeps the objects for the next start."},
     "etcd-prefix": {"default": "/registry", "help": "Each prefix has its own objects. Clients of etcd see only those of /registry."},
     "encryption-provider-config": {"type": _FILE, "help": "An EncryptionConfiguration."},
     "tracing-config-file": {"type": _FILE, "help": "A TracingConfiguration."},

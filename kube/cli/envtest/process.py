@@ -9,15 +9,13 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
 from kube.base.clock import Clock
-from kube.cli.envtest.shared_store import JournaledEtcdStore, build_store_url, take_over_store
+from kube.cli.envtest.shared_store import JournaledEtcdStore, take_over_store
 from kube.cli.errors import CommandError
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cluster.cluster import Cluster
 from kube.cluster.plan import ClusterExtensions
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
-from kube.etcd.protobuf.extra import MissingGrpcDependencyError
-from kube.store.errors import StoreError
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
@@ -28,8 +26,6 @@ async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -
     """Runs the cluster on the etcd at ``servers``, with keys under ``prefix``. Raises CommandError."""
     if (shared := take_over_store(servers, prefix)) is not None:
         settings = settings | _build_etcd_settings(shared)
-    elif servers:
-        settings = settings | {"store": build_store_url(servers, prefix)}
     await run_cluster_until_signal(settings)
 
 
@@ -78,8 +74,6 @@ async def run_cluster_until_signal(
     except (
         ListenError,
         ConfigurationError,
-        MissingGrpcDependencyError,
-        StoreError,
         TimeoutError,
         RuntimeServiceError,
         RuntimeUnavailableError,

@@ -125,7 +125,7 @@ async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalS
 
 def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
     """Takes over the data of the process at ``--etcd-servers``, if that process is the ``etcd`` replacement
-    of ``kube envtest``. Returns None otherwise. Raises CommandError.
+    of ``kube envtest``. Returns None without that flag. Raises CommandError for any other server.
     """
     prefix = "/" + prefix.strip("/")
     with _request_store_handover(servers) as folder:
@@ -133,24 +133,14 @@ def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
             if prefix != PREFIX:
                 warn([f"--etcd-prefix: the objects are kept, but clients of etcd see only those of {PREFIX}"])
             return JournaledEtcdStore(folder, prefix)
-    if prefix != PREFIX and not servers:
+    if servers:
+        raise CommandError(
+            f"--etcd-servers: the etcd of kube envtest does not answer at {servers}, and no other can keep the "
+            "objects: set TEST_ASSET_ETCD=$(kube envtest)/etcd, or leave out the flag to keep them in memory"
+        )
+    if prefix != PREFIX:
         warn(["--etcd-prefix has no effect without --etcd-servers"])
     return None
-
-
-def build_store_url(servers: str, prefix: str) -> str:
-    """Translates the flags for a real etcd. Raises CommandError."""
-    urls = [each.strip() for each in servers.split(",")]
-    if any("://" in each and not each.startswith("http://") for each in urls):
-        raise CommandError(
-            f"--etcd-servers: {servers} is not supported: name an etcd at http://, or use that of kube envtest"
-        )
-    hosts = ",".join(each.removeprefix("http://").rstrip("/") for each in urls)
-    prefix = "/" + prefix.strip("/")
-    if prefix == PREFIX:
-        return f"etcd://{hosts}"
-    warn([f"--etcd-prefix: clients of etcd find the objects below {prefix}{PREFIX}"])
-    return f"etcd://{hosts}{prefix}"
 
 
 @contextmanager

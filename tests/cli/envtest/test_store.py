@@ -13,7 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.base.clock import SystemClock
-from kube.cli.envtest.shared_store import build_store_url
+from kube.cli.envtest.shared_store import take_over_store
 from kube.cli.errors import CommandError
 from tests.cli.envtest.test_programs import MAPS, POD, PODS, Plane, assets, reserved_port, started, until
 from tests.cli.envtest.test_programs import call as call_http
@@ -122,21 +122,11 @@ def test_a_second_api_server_is_refused(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 @pytest.mark.long
-def test_a_real_etcd_keeps_the_objects(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_a_real_etcd_is_refused_with_the_remedy(tmp_path: Path) -> None:
     server = etcd(DEBIAN, tmp_path)
     server.start()
-    request.addfinalizer(server.kill)
-    with reserved_port() as port:
-        plane = ControlPlane(tmp_path, port, assets(tmp_path), int(server.endpoint.rpartition(":")[2]))
-        with plane.apiserver():
-            kept = plane.call("POST", MAPS, {"metadata": {"name": "kept"}})
-        assert b"kept" in plane.etcd("get", b"/registry/configmaps/default/kept")
-        with plane.apiserver():
-            assert plane.call("GET", f"{MAPS}/kept")["metadata"] == kept["metadata"]
-
-
-def test_the_flags_of_a_real_etcd_become_a_url_or_are_refused() -> None:
-    assert build_store_url("http://a:1/,b:2", "/registry/") == "etcd://a:1,b:2"
-    assert build_store_url("http://a:1", "other") == "etcd://a:1/other"
-    with pytest.raises(CommandError, match="https://a:1 is not supported"):
-        build_store_url("https://a:1", "/registry")
+    try:
+        with pytest.raises(CommandError, match="set TEST_ASSET_ETCD"):
+            take_over_store(f"http://{server.endpoint}", "/registry")
+    finally:
+        server.kill()
