@@ -59,6 +59,14 @@ async def drip(request: web.Request) -> web.StreamResponse:
     return answer
 
 
+async def die(request: web.Request) -> web.StreamResponse:
+    answer = web.StreamResponse(headers={"Content-Type": request.query["type"]})
+    await answer.prepare(request)
+    await answer.write(b"first")
+    request.transport.close()
+    return answer
+
+
 async def talk(request: web.Request) -> web.WebSocketResponse:
     socket = web.WebSocketResponse()
     await socket.prepare(request)
@@ -69,7 +77,7 @@ async def talk(request: web.Request) -> web.WebSocketResponse:
 
 async def serve(pod: PodProgram) -> None:
     app = web.Application()
-    for path, handler in {"/move": move, "/page": page, "/drip": drip, "/talk": talk}.items():
+    for path, handler in {"/move": move, "/page": page, "/drip": drip, "/die": die, "/talk": talk}.items():
         app.router.add_get(path, handler)
     app.router.add_route("*", "/{path:.*}", show)
     runner = web.AppRunner(app, shutdown_timeout=0.1)
@@ -138,6 +146,14 @@ async def test_streams_are_proxied(client: aiohttp.ClientSession):
     async with client.ws_connect("pods/web/proxy/talk") as socket:
         await socket.send_str("hello")
         assert await socket.receive_str() == "HELLO"
+
+
+async def test_a_response_that_the_pod_cuts_off_is_an_error(client: aiohttp.ClientSession):
+    with pytest.raises(aiohttp.ClientError):
+        async with client.get("pods/web/proxy/die", params={"type": "text/plain"}) as answer:
+            await answer.read()
+    async with client.get("services/web:front/proxy/die", params={"type": "text/html"}) as answer:
+        assert answer.status == 503  # a page is read whole, to rewrite its links
 
 
 async def test_an_upgrade_that_the_pod_ignores(client: aiohttp.ClientSession):

@@ -8,6 +8,7 @@ import re
 import ssl
 import zlib
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from functools import cache
 from typing import Final
 from urllib.parse import quote, urlsplit
@@ -61,13 +62,13 @@ class HttpRequestProxy:
                 f"{quote(path or '/', safe=_URL_SAFE_CHARACTERS)}{mark}{query}",
                 headers.items(),
             )
+            if isinstance(response, HttpResponse):
+                await _rewrite_response(response, LinkRewriter(prefix, (own, request.header("Host"))))
         except OutgoingRequestError as error:
             raise service_unavailable(f"error trying to reach service: {error}") from None
         except OSError as error:
             why = format_connection_error(error, own)
             raise service_unavailable(f"error trying to reach service: {why}") from None
-        if isinstance(response, HttpResponse):
-            await _rewrite_response(response, LinkRewriter(prefix, (own, request.header("Host"))))
         return response
 
     async def _connect(self, target: ProxyTarget) -> Streams:
@@ -174,6 +175,7 @@ async def _buffer_body_if_under_limit(
 
 
 async def _prepend_chunk(first: bytes, pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
-    yield first
-    async for piece in pieces:
-        yield piece
+    async with aclosing(pieces):
+        yield first
+        async for piece in pieces:
+            yield piece

@@ -85,7 +85,12 @@ class RemoteKubelets:
         )
         if response.status == 200:
             return body
-        said = b"".join([piece async for piece in body])[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace")
+        try:
+            said = b"".join([piece async for piece in body])[:_MAX_ERROR_BODY_BYTES].decode(
+                "utf-8", "replace"
+            )
+        except ConnectionError as error:
+            said = str(error)
         if response.status == 500:
             raise internal_error(said)
         raise (

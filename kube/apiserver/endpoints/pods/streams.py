@@ -4,7 +4,7 @@ by the HTTP server of a standalone kubelet.
 
 from base64 import b64encode
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from aiohttp import web
 
 _LOG_PROTOCOLS: Final = ("binary.k8s.io", "base64.binary.k8s.io")
+_WEBSOCKET_INTERNAL_ERROR: Final = 1011
+"""With the normal code, a log that was cut off would look complete."""
 _SPDY_HEADER: Final = "X-Stream-Protocol-Version"
 
 
@@ -86,12 +88,16 @@ async def _send_log(
             else:
                 await socket.send_bytes(piece)
 
-        with connection.cancel_on_disconnect(), suppress(ConnectionError):
-            async with aclosing(pieces):
-                await send_log_chunk(b"")
-                async for piece in pieces:
-                    await send_log_chunk(piece)
-            await socket.close()
+        with connection.cancel_on_disconnect():
+            try:
+                async with aclosing(pieces):
+                    await send_log_chunk(b"")
+                    async for piece in pieces:
+                        await send_log_chunk(piece)
+            except ConnectionError:
+                await socket.close(code=_WEBSOCKET_INTERNAL_ERROR)
+            else:
+                await socket.close()
 
     await accept_websocket(connection, request, response.headers, serve, protocol=protocol)
 
