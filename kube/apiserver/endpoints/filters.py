@@ -302,6 +302,8 @@ class AccessFilters:
         request.is_authenticated = True
         if user.username == ANONYMOUS:
             request.is_last = self._limits_anonymous
+        elif request.trust_connection is not None:
+            request.trust_connection()
         self._metrics.record_authn_success(user.username, began)
         if authorization:
             credentials.warn_if_token_ignored()
@@ -330,6 +332,8 @@ class AccessFilters:
             exchange.request.audit.is_decided = True
         asked = build_request_attributes(exchange.user, exchange.info)
         await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
+        if exchange.request.trust_connection is not None and exchange.info.resource:
+            exchange.request.trust_connection()  # the administrator may have opened the API to anonymous clients
         return await inner(exchange)
 
 

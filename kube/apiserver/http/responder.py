@@ -52,6 +52,14 @@ LINGER_SECONDS: Final = 0.5
 """How long to keep reading before closing. If a socket is closed with unread data, the client can lose the
 last response.
 """
+_SLOW_LINK_BYTES_PER_SECOND: Final = 8 * 1024
+_MAX_BYTES_UNDER_WAY: Final = 8 << 20
+"""About what the buffers of the transport and of the two kernels can hold."""
+
+
+def estimate_delivery_seconds(written: int) -> float:
+    """Returns how long a slow client may still need to read the bytes that were written to its connection."""
+    return min(written, _MAX_BYTES_UNDER_WAY) / _SLOW_LINK_BYTES_PER_SECOND
 
 
 class ServerConnection(Protocol):
@@ -222,12 +230,14 @@ class Responder(ABC):
     async def _send_chunks(self, request: HttpRequest, pieces: AsyncGenerator[bytes]) -> None:
         try:
             async for piece in pieces:
-                self.write(piece if request.is_http_1_0 else self._frame_chunk(piece))
+                if piece:  # an empty chunk would mark the body as complete
+                    self.write(piece if request.is_http_1_0 else self._frame_chunk(piece))
                 await asyncio.sleep(0)
                 await self._wait_until_drained()
         except ConnectionError:
             self._abort_response()
-        self._send_last_chunk()
+        else:
+            self._send_last_chunk()
 
     def _write_stream_head(self, response: HttpResponse | HttpStream) -> None:
         if not any(name.lower() == "x-accel-buffering" for name, _ in response.headers):

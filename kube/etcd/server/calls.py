@@ -16,10 +16,10 @@ from msgspec import Struct
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
 from kube.base.unpatched import asyncio
-from kube.base.wire.http2.connection import Http2Session
+from kube.base.wire.http2.connection import Http2Session, RequestHandler
 from kube.base.wire.http2.frames import ErrorCode
 from kube.base.wire.http2.hpack import Headers, encode
-from kube.base.wire.http2.stream import Stream
+from kube.base.wire.http2.stream import Stream, StreamReceiver
 from kube.etcd.server.page_call import MonitoringRequestHandler
 from kube.etcd.server.page_router import HttpEndpointRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
@@ -108,36 +108,41 @@ class GrpcDispatcher:
         self.log = get_logger(__name__)
         self.loop = asyncio.get_running_loop()
 
-    def make_stream_handler(self, connection: Http2Session) -> Callable[[Stream, Headers], None]:
-        """Returns the callback that starts a gRPC call for each new HTTP/2 stream on this connection."""
+    def make_stream_handler(self) -> RequestHandler:
+        """Returns the callback that starts a gRPC call for each new HTTP/2 stream on one connection."""
         memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
-        def on_new_stream(stream: Stream, headers: Headers) -> None:
+        def on_new_stream(
+            connection: Http2Session, stream: Stream, headers: Headers
+        ) -> StreamReceiver | None:
             if memo and memo[0][0] is headers:  # reuse the last parse result for repeated headers
                 head = memo[0][1]
             else:
                 head = parse_grpc_request_headers(headers)
                 memo[:] = [(headers, head)]
-            self._start_call(connection, stream, head)
+            return self._start_call(connection, stream, head)
 
         return on_new_stream
 
-    def _start_call(self, connection: Http2Session, stream: Stream, head: GrpcRequestHeaders) -> None:
+    def _start_call(
+        self, connection: Http2Session, stream: Stream, head: GrpcRequestHeaders
+    ) -> StreamReceiver | None:
         if head.refusal is not None:
             if head.metadata.get(":method") == "GET" and self.pages.has_route(head.path):
-                MonitoringRequestHandler(self.pages, connection, stream, head.path)
-            else:
-                connection.send_trailers(stream, head.refusal)
-            return
+                return MonitoringRequestHandler(self.pages, connection, stream, head.path)
+            connection.send_trailers(stream, head.refusal)
+            return None
         endpoint = self.endpoints.get(head.path)
         if endpoint is None:
             connection.send_trailers(
                 stream, encode_trailers_only_response(*self._unknown_method_status(head.path))
             )
-        elif endpoint.is_streaming:
-            StreamingCall(self, connection, stream, endpoint, head)
-        else:
-            UnaryCall(self, connection, stream, endpoint, head)
+            return None
+        if not connection.is_trusted:
+            connection.trust()  # there are no users: a client that can make a call may do everything
+        if endpoint.is_streaming:
+            return StreamingCall(self, connection, stream, endpoint, head)
+        return UnaryCall(self, connection, stream, endpoint, head)
 
     def _unknown_method_status(self, path: str) -> tuple[StoreErrorCode, str]:
         service, _, method = path.removeprefix("/").rpartition("/")
@@ -272,7 +277,6 @@ class UnaryCall(_BaseGrpcCall):
     ) -> None:
         self._body = bytearray()
         super().__init__(dispatcher, connection, stream, endpoint, head)
-        stream.receiver = self
 
     def on_data(self, payload: bytes, *, ended: bool) -> None:
         if self.stream.ended or self.task is not None:
@@ -281,8 +285,6 @@ class UnaryCall(_BaseGrpcCall):
         if self._body or not ended:
             body = self._body
             body += payload
-        if not ended:
-            self.connection.acknowledge_data(self.stream, len(payload))
         problem = validate_unary_body(body, self.dispatcher.max_message, ended=ended)
         if problem is not None:
             self.fail(*problem)
@@ -290,6 +292,8 @@ class UnaryCall(_BaseGrpcCall):
             whole = bytes(body)
             self._body.clear()
             self.start_handler(self._serve_when_not_congested(whole))
+        elif len(body) - len(payload) < MESSAGE_PREFIX_BYTES <= len(body):  # the size has just arrived
+            self.connection.invite_body(self.stream, int.from_bytes(body[1:MESSAGE_PREFIX_BYTES]))
 
     async def _serve_when_not_congested(self, body: bytes) -> None:
         if not self.connection.is_congested():
@@ -298,7 +302,7 @@ class UnaryCall(_BaseGrpcCall):
         try:
             while self.connection.is_congested():
                 turn = self.dispatcher.loop.create_future()
-                self.connection.call_when_not_congested(partial(_wake_waiter, turn))
+                self.connection.call_when_not_congested(self.stream, partial(_wake_waiter, turn))
                 await turn
             await self._invoke_handler(body)
         finally:
@@ -393,9 +397,11 @@ class StreamingCall(_BaseGrpcCall):
         self._reader: asyncio.Future[None] | None = None
         self._writer: asyncio.Future[None] | None = None
         super().__init__(dispatcher, connection, stream, endpoint, head)
-        stream.receiver = self
         dispatcher.streaming[self] = None
         self.start_handler(self._run_stream_handler())
+        assert self.task is not None
+        # A task that is cancelled before it starts runs no finally block.
+        self.task.add_done_callback(lambda _: dispatcher.streaming.pop(self, None))
 
     # ---- callbacks from the connection
 
@@ -451,6 +457,7 @@ class StreamingCall(_BaseGrpcCall):
             await self._reader
         body = self._requests.popleft()
         self._unread -= MESSAGE_PREFIX_BYTES + len(body)
+        self.connection.release_request_bytes(self.stream, MESSAGE_PREFIX_BYTES + len(body))
         self._replenish_window()
         try:
             return self.endpoint.request.FromString(body)
@@ -465,8 +472,8 @@ class StreamingCall(_BaseGrpcCall):
         self.connection.send_data(self.stream, b"\0" + len(body).to_bytes(4, "big") + body)
 
     async def drain(self) -> None:
-        """Waits until the send queue is below HIGH_WATER."""
-        while self.stream.queued > HIGH_WATER:
+        """Waits until the send queue is below HIGH_WATER, or is empty if the connection is congested."""
+        while self.stream.queued > HIGH_WATER or (self.stream.queued and self.connection.is_congested()):
             self._writer = self.dispatcher.loop.create_future()
             await self._writer
 
@@ -488,7 +495,6 @@ class StreamingCall(_BaseGrpcCall):
             return
         finally:
             dispatcher.admission.on_stream_ended(self)
-            dispatcher.streaming.pop(self, None)
         self._finish_with_trailers(_OK_TRAILERS)
 
     def _finish_with_trailers(self, trailers: bytes) -> None:

@@ -17,7 +17,6 @@ class MonitoringRequestHandler:
         """``target`` must be a path that ``pages`` serves."""
         self._connection = connection
         self._stream = stream
-        stream.receiver = self
         self._task: asyncio.Task[None] = pages.tasks.start(
             self._send_http_page_response(pages, target), name=target
         )

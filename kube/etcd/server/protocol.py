@@ -1,4 +1,4 @@
-"""The asyncio protocol for a client connection, which passes bytes to ``http2.Connection`` or a
+"""The asyncio protocol for a client connection, which passes bytes to an ``Http2Session`` or a
 ``SingleRequestHTTPProtocol``.
 
 Like etcd, the client port serves both gRPC and plain HTTP requests for health, version and metrics.
@@ -6,6 +6,7 @@ Like etcd, the client port serves both gRPC and plain HTTP requests for health, 
 
 import ssl
 from collections.abc import Callable
+from functools import partial
 from typing import Final, cast
 
 from kube.base.unpatched import asyncio
@@ -13,6 +14,7 @@ from kube.base.wire.http2.connection import Http2Session
 from kube.base.wire.http2.frames import PREFACE
 from kube.base.wire.http2.limits import Http2Limits
 from kube.base.wire.pages import SingleRequestHTTPProtocol
+from kube.base.wire.read_pacer import ReadPacer
 from kube.base.wire.transports import close_transport
 from kube.etcd.server.calls import GrpcDispatcher
 from kube.etcd.server.page_router import HttpEndpointRouter
@@ -41,6 +43,7 @@ class ServerProtocol(asyncio.Protocol):
         self._on_connect = came
         self._on_disconnect = gone
         self._transport: asyncio.Transport | None = None
+        self._pacer: ReadPacer
         self._http2: Http2Session | None = None
         self._http1: SingleRequestHTTPProtocol | None = None
         self._first = b""
@@ -55,6 +58,7 @@ class ServerProtocol(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)  # uvloop uses its own classes
+        self._pacer = ReadPacer(self._transport)
         self._on_connect(self)
         socket: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         if socket is not None and socket.selected_alpn_protocol() == "h2":
@@ -64,8 +68,7 @@ class ServerProtocol(asyncio.Protocol):
         self.last_received = self._loop.time()
         self.pinged = None
         if self._http2 is not None:
-            self._http2.receive(data)
-            self._flush()
+            self._receive_frames(self._http2, data)
         elif self._http1 is not None:
             self._http1.data_received(data)
         else:
@@ -78,17 +81,16 @@ class ServerProtocol(asyncio.Protocol):
         """Stops sending and reading, because the client is reading too slowly."""
         if self._http2 is not None:
             self._http2.pause_writing()
-        if self._transport is not None and not self._transport.is_closing():
-            self._transport.pause_reading()
+        self._pacer.set_blocked(is_blocked=True)
 
     def resume_writing(self) -> None:
+        self._pacer.set_blocked(is_blocked=False)
         if self._http2 is not None:
             self._http2.resume_writing()
             self._flush()
-        if self._transport is not None and not self._transport.is_closing():
-            self._transport.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        self._pacer.close()
         if self._flushing is not None:
             self._flushing.cancel()
         if self._http2 is not None:
@@ -138,18 +140,23 @@ class ServerProtocol(asyncio.Protocol):
             self._http1.connection_made(self._transport)
             self._http1.data_received(data)
         elif data[:4] == PREFACE[:4]:
-            self._start_http2().receive(data)
-            self._flush()
+            self._receive_frames(self._start_http2(), data)
         else:
             self._transport.abort()
 
     def _start_http2(self) -> Http2Session:
         if self._dispatcher is None:
             raise RuntimeError("this port serves only HTTP/1")
-        connection = self._http2 = Http2Session(self._schedule_flush, self._loop.time, self._limits)
-        connection.opened = self._dispatcher.make_stream_handler(connection)
+        opened = self._dispatcher.make_stream_handler()
+        connection = self._http2 = Http2Session(self._schedule_flush, self._loop.time, self._limits, opened)
         connection.start()
         return connection
+
+    def _receive_frames(self, connection: Http2Session, data: bytes) -> None:
+        connection.receive(data)
+        self._flush()
+        if connection.is_throttled:
+            self._pacer.pause(partial(self._receive_frames, connection, b""))
 
     def _schedule_flush(self) -> None:
         """Schedules a flush, so that all output from this loop iteration is written together."""
@@ -163,10 +170,10 @@ class ServerProtocol(asyncio.Protocol):
         connection, transport = self._http2, self._transport
         if connection is None or transport is None:
             return
-        output = connection.output
-        if output:
-            connection.output = []
-            transport.write(output[0] if len(output) == 1 else b"".join(output))
+        if connection.unwritten and not transport.is_closing():
+            transport.write(connection.take_output())
             connection.wake_next_waiter()
-        if connection.closed:
+        if connection.has_failed and transport.get_write_buffer_size():
+            transport.abort()  # closing would wait for a client that does not read
+        elif connection.closed:
             close_transport(transport)

@@ -2,9 +2,11 @@
 
 import asyncio
 import json
+import socket
 import ssl
 import time
 from contextlib import asynccontextmanager
+from functools import partial
 
 import httpx
 import pytest
@@ -13,6 +15,8 @@ from hypothesis import strategies as st
 
 from kube import Client, Cluster
 from kube.api.types.authentication_v1 import UserInfo
+from kube.apiserver.endpoints.warnings import warning_headers
+from kube.apiserver.http.forward import proxy_request_to_backend
 from kube.apiserver.http.http2_fields import decode_request_head
 from kube.apiserver.http.messages import HttpResponse
 from kube.apiserver.http.tls import create_server_context
@@ -29,6 +33,18 @@ from tests.store.waiting import until
 
 ADMIN = [("authorization", "Bearer admin"), ("user-agent", "operator/1")]
 MAPS = "/api/v1/namespaces/default/configmaps"
+PUBLIC_MAPS = """
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: public}
+rules: [{apiGroups: [""], resources: [configmaps], verbs: [list]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: public}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: public}
+subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:unauthenticated"}]
+"""
 GO_WINDOW = 4 << 20
 METHOD = (b":method", b"GET")
 PATH = (b":path", b"/")
@@ -97,7 +113,7 @@ async def test_a_stalled_watch_holds_up_no_other_stream_and_resumes_in_order():
             assert await read_names(reading, 1) == [name]
         assert (await client.send("GET", MAPS, ADMIN).read())[0] == 200
         (connection,) = cluster.loopback.instance._http._shared.connections
-        assert 0 < connection.machine.queued <= 16 * 1024
+        assert 0 < connection.machine.budget.responses <= 16 * 1024
         watches = cluster.loopback.instance.backend.open_watches.values()
         assert max(len(each.unread or ()) for each in watches) < 20
         assert await read_names(stalled, 60) == names
@@ -181,7 +197,7 @@ async def test_the_event_of_a_new_namespace_precedes_its_response_on_another_con
         order = []
         for connection in (sending, responding):
             connection.flush = lambda connection=connection, flush=connection.flush: (
-                order.extend([connection] if connection.machine.output else []),
+                order.extend([connection] if connection.machine.unwritten else []),
                 flush(),
             )
         response = writer.send(
@@ -236,9 +252,10 @@ async def test_a_body_is_not_taken_before_the_handler_asks_for_it():
         connection.abort()
 
 
-async def test_expect_100_continue_is_honored():
+@pytest.mark.parametrize("spelling", ["100-continue", "100-Continue"])
+async def test_expect_100_continue_is_honored(spelling):
     async with serve() as (client, _):
-        response = client.send("POST", "/", [("expect", "100-continue")], has_body=True)
+        response = client.send("POST", "/", [("expect", spelling)], has_body=True)
         assert (await response.read_head())[0] == 100
         await response.write(b"ok")
         assert json.loads((await response.read())[1])["body"] == "ok"
@@ -255,7 +272,14 @@ async def test_split_cookies_are_joined_and_long_headers_are_split():
 
 @pytest.mark.parametrize(
     "header",
-    [("a", "b\r\nx-remote-user: root"), ("Upper", "a"), ("connection", "close"), ("content-length", "1")],
+    [
+        ("a", "b\r\nx-remote-user: root"),
+        ("a", "\x7f"),
+        ("a", "b\x01"),
+        ("Upper", "a"),
+        ("connection", "close"),
+        ("content-length", "1"),
+    ],
 )
 async def test_a_malformed_request_ends_only_its_stream(header):
     async with serve() as (client, _):
@@ -278,6 +302,82 @@ async def test_a_broken_body_resets_only_its_stream():
         assert (await client.send("GET", "/").read())[0] == 200
 
 
+CUT_RESPONSES = {
+    "between chunks": b"Transfer-Encoding: chunked\r\n\r\n5\r\nfirst\r\n",
+    "within a chunk": b"transfer-encoding: Chunked\r\n\r\n9\r\nfirst",
+    "before the length": b"Content-Length: 1000000\r\n\r\nfirst",
+}
+
+
+@asynccontextmanager
+async def proxy_to(rest):
+    """Yields the URL of a proxy whose backend sends a status line and ``rest``, and then closes."""
+
+    async def respond(reader, writer):
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"HTTP/1.1 200 OK\r\n" + rest)
+        writer.close()
+
+    async with await asyncio.start_server(respond, "127.0.0.1", 0) as backend:
+        open_ = partial(asyncio.open_connection, *backend.sockets[0].getsockname())
+        async with serve(lambda request: proxy_request_to_backend(request, open_, "/")) as (client, _):
+            yield f"https://127.0.0.1:{client.transport.get_extra_info('peername')[1]}"
+
+
+async def download(url, *, http2):
+    async with httpx.AsyncClient(http2=http2, verify=False, trust_env=False, timeout=30) as client:
+        return (await client.get(url)).content
+
+
+@pytest.mark.parametrize("http2", [False, True])
+@pytest.mark.parametrize("name", CUT_RESPONSES)
+async def test_a_proxied_response_that_is_cut_off_is_an_error(name, http2):
+    async with proxy_to(CUT_RESPONSES[name]) as url:
+        with pytest.raises((httpx.RemoteProtocolError, httpx.ReadError)):
+            await download(url, http2=http2)
+
+
+@pytest.mark.parametrize("http2", [False, True])
+async def test_a_proxied_response_without_a_length_or_chunks_ends_with_its_connection(http2):
+    async with proxy_to(b"\r\nfirst") as url:
+        assert await download(url, http2=http2) == b"first"
+
+
+async def test_a_slow_client_of_http1_gets_the_end_of_a_response_that_closes_its_connection(monkeypatch):
+    monkeypatch.setattr("kube.apiserver.server._TLS_SHUTDOWN_SECONDS", 0.001)
+
+    async def handle(request):
+        for each in server_side.shared.connections:
+            each.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 8192)
+        return HttpResponse(200, bytes(400_000))
+
+    def read_slowly(port):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        with socket.socket() as plain:
+            plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32_768)
+            plain.connect(("127.0.0.1", port))
+            with context.wrap_socket(plain) as link:
+                link.sendall(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+                size = 0
+                while size < 400_000 and (piece := link.recv(16_384)):
+                    size += len(piece)
+                    time.sleep(0.01)
+                return size
+
+    async with serve(handle) as (client, server_side):
+        assert await asyncio.to_thread(read_slowly, client.transport.get_extra_info("peername")[1]) >= 400_000
+
+
+async def test_a_response_may_have_a_thousand_warnings():
+    async def handle(_):
+        return HttpResponse(200, headers=warning_headers(map(str, range(1000))))
+
+    async with serve(handle) as (client, _):
+        _, headers = await client.send("GET", "/").read_head()
+    assert [name for name, _ in headers].count("warning") == 1000
+
+
 def encode_request(number):
     return frames.encode_frame(
         frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, number, hpack.encode(REQUEST)
@@ -294,40 +394,140 @@ FLOODS = {
     ),
     "settings": lambda _: frames.encode_settings({}),
     "provoked resets": lambda number: encode_request(number) + frames.encode_window_update(number, 0),
-    "refused streams": encode_request,
 }
 
 
 @pytest.mark.parametrize("name", FLOODS)
-async def test_a_flood_ends_the_connection(name):
+async def test_a_flood_without_authentication_ends_the_connection(name):
     async with serve(lambda _: asyncio.Event().wait()) as (client, connection):
         client.data_received = lambda _: None
-        client.transport.write(b"".join(map(FLOODS[name], range(1, 8000, 2))))
+        client.transport.write(b"".join(map(FLOODS[name], range(1, 60_000, 2))))
         await until(lambda: connection.machine.closed)
         assert len(connection.shared.tasks) <= 2000
 
 
-async def test_handlers_that_outlive_their_streams_are_limited():
-    async with serve(lambda _: asyncio.Event().wait(), max_streams=2) as (client, connection):
+async def test_a_flood_after_authentication_is_slowed_down_and_ends_no_watch():
+    async with start_cluster() as cluster, connect(port_of(cluster)) as client:
+        watch = await open_watch(client)
+        (connection,) = cluster.loopback.instance._http._shared.connections
+        connection.machine.budget.work = -5000
+        client.transport.write(frames.encode_frame(99, 0, 0) * 1000)
+        assert (await client.send("GET", MAPS, ADMIN).read())[0] == 200
+        await create_map(cluster, "a")
+        assert await read_names(watch, 1) == ["a"]
+
+
+async def test_requests_that_are_cancelled_before_their_responses_end_no_watch():
+    async with start_cluster() as cluster, connect(port_of(cluster)) as client:
+        watch = await open_watch(client)
+        for _ in range(1500):
+            client.send("POST", MAPS, ADMIN, has_body=True).cancel()
+        await create_map(cluster, "a")
+        assert (await client.send("GET", MAPS, ADMIN).read())[0] == 200
+        assert await read_names(watch, 1) == ["a"]
+
+
+@pytest.mark.parametrize(
+    ("path", "headers", "is_trusted"),
+    [("/version", [], False), (MAPS, [], True), ("/api/v1/secrets", [], False), ("/version", ADMIN, True)],
+)
+async def test_credentials_or_access_to_a_resource_raise_the_budget(path, headers, is_trusted):
+    async with start_cluster() as cluster, connect(port_of(cluster)) as client:
+        await cluster.client.apply(PUBLIC_MAPS)
+        connections = cluster.loopback.instance._http._shared.connections
+        await until(lambda: connections)
+        (connection,) = connections
+
+        async def is_public():
+            async with connect(port_of(cluster)) as other:
+                return (await other.send("GET", MAPS).read())[0] == 200
+
+        while not await is_public():
+            pass
+        await client.send("GET", path, headers).read()
+        assert connection.machine.is_trusted == is_trusted
+
+
+async def test_a_new_connection_may_open_hundreds_of_watches_before_the_first_is_authenticated():
+    async with start_cluster() as cluster, connect(port_of(cluster)) as client:
+        headers = [*ADMIN, *((f"x-{number}", "a") for number in range(40))]
+        watches = [client.send("GET", f"{MAPS}?watch=1", headers) for _ in range(500)]
+        assert {(await each.read_head())[0] for each in watches} == {200}
+
+
+async def test_handlers_that_outlive_their_streams_are_limited_and_stay_charged():
+    done = asyncio.Event()
+
+    async def handle(_):
+        await done.wait()
+        return HttpResponse(200)
+
+    async with serve(handle, max_streams=2) as (client, connection):
         for count in range(1, 5):
-            response = client.send("GET", "/")
+            response = client.send("GET", "/", [("a", "b" * 1000)])
             await until(lambda count=count: len(connection.shared.tasks) == count)
             response.cancel()
+        with pytest.raises(StreamResetError, match=str(int(ErrorCode.REFUSED_STREAM))):
+            await client.send("GET", "/").read()
+        assert connection.machine.budget.requests > 4000
+        done.set()
+        await until(lambda: not connection.machine.budget.requests)
+        assert (await client.send("GET", "/").read())[0] == 200
+
+
+async def send_large_body(_):
+    return HttpResponse(200, bytes(1 << 20))
+
+
+async def test_requests_wait_while_many_responses_are_unread():
+    async with serve(send_large_body) as (client, connection):
+        responses = [client.send("GET", "/") for _ in range(12)]
+        await until(lambda: len(connection.machine.streams) == 12 and connection.machine.is_congested())
+        for response in responses:
+            assert connection.machine.budget.responses < 6 << 20
+            assert len((await response.read())[1]) == 1 << 20
+
+
+async def test_a_request_that_waits_too_long_for_earlier_responses_is_refused(monkeypatch):
+    async with serve(send_large_body) as (client, _):
+        await client.send("GET", "/").read()
+        monkeypatch.setattr("kube.apiserver.http.http2.HEAD_SECONDS", 0.01)
+        responses = [client.send("GET", "/") for _ in range(12)]
+        with pytest.raises(StreamResetError, match=str(int(ErrorCode.REFUSED_STREAM))):
+            await responses[-1].read()
+
+
+async def test_responses_that_are_not_read_end_a_connection_without_authentication(monkeypatch):
+    monkeypatch.setattr("kube.apiserver.http.http2.IDLE_SECONDS", 0.5)
+    async with serve(send_large_body) as (client, connection):
         client.send("GET", "/")
-        await client.wait_until(lambda: client.goaway == ErrorCode.ENHANCE_YOUR_CALM)
+        await client.wait_until(lambda: client.goaway is not None)
+        await until(lambda: not connection.machine.budget.responses)
 
 
-async def test_requests_are_refused_while_many_responses_are_unread():
-    async def handle(_):
-        return HttpResponse(200, bytes(128 * 1024))
+async def test_httpx_reads_a_large_response_that_ends_its_connection():
+    async with start_cluster() as cluster, connect_with_httpx(cluster) as client:
+        await cluster.client.apply(PUBLIC_MAPS)
+        for name in "ab":
+            await create_map(cluster, name, 500_000)
+        while (
+            response := await client.get(MAPS, headers={"Accept-Encoding": "identity"})
+        ).status_code == 403:
+            pass
+        assert len(response.content) > 1_000_000
+
+
+async def test_after_goaway_the_connection_stays_open_while_a_download_may_be_under_way(monkeypatch):
+    monkeypatch.setattr("kube.apiserver.http.http2.LINGER_SECONDS", 0)
+
+    async def handle(request):
+        request.is_last = True
+        return HttpResponse(200, bytes(1 << 20))
 
     async with serve(handle) as (client, connection):
         await client.send("GET", "/").read()
-        responses = [client.send("GET", "/") for _ in range(600)]
-        with pytest.raises(StreamResetError, match=str(int(ErrorCode.REFUSED_STREAM))):
-            await responses[-1].read()
-        assert connection.machine.queued < 33_000_000
-        assert len((await responses[0].read())[1]) == 128 * 1024
+        await client.wait_until(lambda: client.goaway == ErrorCode.NO_ERROR)
+        assert connection._idle_timer.when() - asyncio.get_running_loop().time() > 60
 
 
 async def test_a_client_that_reads_no_headers_is_dropped():
@@ -372,6 +572,8 @@ def test_no_accepted_field_can_add_a_line_to_a_proxied_request(fields):
         pytest.param([METHOD, SCHEME], id="no path"),
         pytest.param([METHOD, PATH], id="no scheme"),
         pytest.param([PATH, SCHEME], id="no method"),
+        pytest.param([METHOD, PATH, (b":scheme", b"ftp")], id="another scheme"),
+        pytest.param([*REQUEST, (b":authority", b"user@host")], id="a user in the authority"),
         pytest.param([*REQUEST, PATH], id="two paths"),
         pytest.param([METHOD, SCHEME, (b"a", b"b"), PATH], id="a path after a header"),
         *(

@@ -15,6 +15,7 @@ from kube.base.wire.http2.hpack import encode
 from kube.base.wire.http2.limits import Http2Limits
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import GrpcDispatcher, GrpcMethod, RpcAdmissionHook
+from tests.store.waiting import until
 
 PATH = "/etcdserverpb.KV/Put"
 HEADERS = encode([(b":method", b"POST"), (b":path", PATH.encode()), (b"content-type", b"application/grpc")])
@@ -36,8 +37,9 @@ async def put_in_frames(value: bytes, size: int) -> tuple[bytes, int]:
     async with TaskOwner("calls") as tasks:
         endpoint = GrpcMethod(PATH, messages.PutRequest, put, is_streaming=False)
         dispatcher = GrpcDispatcher({PATH: endpoint}, tasks, RpcAdmissionHook(), max_message=1 << 21)
-        connection = Http2Session(lambda: None, time.monotonic, Http2Limits())
-        connection.opened = dispatcher.make_stream_handler(connection)
+        connection = Http2Session(
+            lambda: None, time.monotonic, Http2Limits(), dispatcher.make_stream_handler()
+        )
         connection.start()
         connection.receive(frames.PREFACE + frames.encode_settings({}))
         connection.receive(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, HEADERS))
@@ -65,3 +67,18 @@ async def test_a_large_request_in_single_bytes_costs_no_more_for_each_than_a_sma
     _, small = await put_in_frames(bytes(200), 1)
     _, large = await put_in_frames(bytes(10 * 200), 1)
     assert large < 10 * small * 1.5
+
+
+async def test_a_stream_that_is_reset_before_its_handler_starts_is_forgotten() -> None:
+    async with TaskOwner("calls") as tasks:
+        endpoint = GrpcMethod(PATH, messages.PutRequest, lambda _: asyncio.Event().wait(), is_streaming=True)
+        dispatcher = GrpcDispatcher({PATH: endpoint}, tasks, RpcAdmissionHook(), max_message=1 << 21)
+        connection = Http2Session(
+            lambda: None, time.monotonic, Http2Limits(), dispatcher.make_stream_handler()
+        )
+        connection.receive(frames.PREFACE + frames.encode_settings({}))
+        for stream in (1, 3):
+            connection.receive(frames.encode_frame(frames.HEADERS, frames.END_HEADERS, stream, HEADERS))
+            connection.receive(frames.encode_rst_stream(stream, frames.ErrorCode.CANCEL))
+        assert connection.is_trusted
+        await until(lambda: not dispatcher.streaming)

@@ -9,6 +9,8 @@ HEADER_SIZE: Final = 9
 MAX_WINDOW: Final = 2**31 - 1
 DEFAULT_WINDOW: Final = 65_535
 DEFAULT_MAX_FRAME: Final = 16_384
+_MAX_SETTINGS: Final = 100
+"""The most entries in a SETTINGS frame, as in Go's server."""
 
 DATA: Final = 0
 HEADERS: Final = 1
@@ -52,6 +54,17 @@ class Setting(IntEnum):
     INITIAL_WINDOW_SIZE = 4
     MAX_FRAME_SIZE = 5
     MAX_HEADER_LIST_SIZE = 6
+    ENABLE_CONNECT_PROTOCOL = 8
+    NO_RFC7540_PRIORITIES = 9
+
+
+_SETTING_RANGES: Final[dict[int, tuple[range, ErrorCode]]] = {
+    Setting.ENABLE_PUSH: (range(2), ErrorCode.PROTOCOL_ERROR),
+    Setting.INITIAL_WINDOW_SIZE: (range(MAX_WINDOW + 1), ErrorCode.FLOW_CONTROL_ERROR),
+    Setting.MAX_FRAME_SIZE: (range(DEFAULT_MAX_FRAME, 2**24), ErrorCode.PROTOCOL_ERROR),
+    Setting.ENABLE_CONNECT_PROTOCOL: (range(2), ErrorCode.PROTOCOL_ERROR),
+    Setting.NO_RFC7540_PRIORITIES: (range(2), ErrorCode.PROTOCOL_ERROR),
+}
 
 
 class ConnectionFault(Exception):  # noqa: N818  # ConnectionError is a builtin
@@ -87,6 +100,36 @@ def encode_settings(values: dict[Setting, int]) -> bytes:
     )
 
 
+def decode_settings(payload: bytes) -> dict[int, int]:
+    """Returns the last value of each setting. Raises ConnectionFault."""
+    if len(payload) % 6:
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "the length of SETTINGS is not a multiple of 6")
+    if len(payload) > 6 * _MAX_SETTINGS:
+        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, f"SETTINGS has more than {_MAX_SETTINGS} entries")
+    entries = list(struct.iter_unpack(">HI", payload))
+    for key, value in entries:
+        if key in _SETTING_RANGES:
+            allowed, code = _SETTING_RANGES[key]
+            if value not in allowed:
+                raise ConnectionFault(code, f"SETTINGS_{Setting(key).name} is out of range")
+    return dict(entries)
+
+
+def encode_headers(stream: int, block: bytes, flags: int, max_frame: int) -> bytes:
+    """Returns a HEADERS frame with ``flags``, and the CONTINUATION frames that a long block needs."""
+    kind, encoded = HEADERS, b""
+    while len(block) > max_frame:
+        encoded += encode_frame(kind, flags, stream, block[:max_frame])
+        kind, flags, block = CONTINUATION, 0, block[max_frame:]
+    return encoded + encode_frame(kind, flags | END_HEADERS, stream, block)
+
+
+def decode_error_code(payload: bytes) -> ErrorCode:
+    """Returns the code of a RST_STREAM frame, or CANCEL if it is unknown."""
+    number = int.from_bytes(payload)
+    return ErrorCode(number) if number in ErrorCode else ErrorCode.CANCEL
+
+
 def encode_rst_stream(stream: int, code: ErrorCode) -> bytes:
     return encode_frame(RST_STREAM, 0, stream, struct.pack(">I", code))
 
@@ -106,3 +149,12 @@ def strip_padding(payload: bytes, flags: int) -> bytes:
     if not payload or payload[0] >= len(payload):
         raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "the padding is longer than its frame")
     return payload[1 : len(payload) - payload[0]]
+
+
+def strip_priority(stream: int, payload: bytes) -> bytes:
+    """Returns what follows the priority fields, which are advisory and are ignored. Raises ConnectionFault."""
+    if len(payload) < 5:
+        raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "the priority fields are not 5 bytes long")
+    if int.from_bytes(payload[:4]) & 0x7FFFFFFF == stream:
+        raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "a stream depends on itself")
+    return payload[5:]

@@ -34,6 +34,11 @@ _FIRST_DYNAMIC_INDEX: Final = len(_STATIC_ENTRIES)
 _DECODED_BLOCK_CACHE_SIZE: Final = 256
 """The number of decoded header blocks to cache."""
 _MAX_CACHED_BLOCK_BYTES: Final = 2048
+_MAX_CACHED_FIELDS: Final = 32
+_MAX_SIZE_UPDATE_BYTES: Final = 12
+"""A block may begin with two updates of the table's size (RFC 7541, 4.2)."""
+EMPTY_TABLE: Final = b"\x20"
+"""Begins a block to say that the encoder's dynamic table has the size 0."""
 
 
 class HpackError(ValueError):
@@ -93,23 +98,27 @@ class Decoder:
         """The fields of the static and then of the dynamic table, with their sizes. The index 0 is not used."""
         self._size = 0
         self._max_size = TABLE_SIZE
-        self._memo: LruCache[bytes, Headers] = LruCache(_DECODED_BLOCK_CACHE_SIZE)
+        self._memo: LruCache[bytes, tuple[Headers, int]] = LruCache(_DECODED_BLOCK_CACHE_SIZE)
         """Decoded blocks, valid until the table changes."""
 
     def decode(self, block: bytes) -> Headers:
         """Decodes a header block. Raises HpackError, after which the decoder is unusable."""
+        return self.decode_with_size(block)[0]
+
+    def decode_with_size(self, block: bytes) -> tuple[Headers, int]:
+        """Also returns the size of the header list."""
         known = self._memo.get(block)
         if known is not None:
             return known
-        headers, changed = self._decode_header_block(block)
+        headers, size, changed = self._decode_header_block(block)
         if changed:
             if self._memo:
                 self._memo.clear()
-        elif len(block) <= _MAX_CACHED_BLOCK_BYTES:
-            self._memo[block] = headers
-        return headers
+        elif len(block) <= _MAX_CACHED_BLOCK_BYTES and len(headers) <= _MAX_CACHED_FIELDS:
+            self._memo[block] = headers, size
+        return headers, size
 
-    def _decode_header_block(self, block: bytes) -> tuple[Headers, bool]:
+    def _decode_header_block(self, block: bytes) -> tuple[Headers, int, bool]:
         headers: list[Header] = []
         table, end = self._table, len(block)
         position, room, changed = 0, self._max_list, False
@@ -122,6 +131,8 @@ class Decoder:
             if 0x20 <= first < 0x40:
                 if headers:
                     raise HpackError("the table's size changes after a field")
+                if position > _MAX_SIZE_UPDATE_BYTES:
+                    raise HpackError("the table's size changes too often")
                 self._resize_dynamic_table(index)
                 changed = True
                 continue
@@ -148,7 +159,7 @@ class Decoder:
             if room < 0:
                 raise HeaderListTooLargeError(f"the headers exceed {self._max_list} bytes")
             headers.append(header)
-        return tuple(headers), changed
+        return tuple(headers), self._max_list - room, changed
 
     def _resize_dynamic_table(self, size: int) -> None:
         if size > TABLE_SIZE:

@@ -11,12 +11,13 @@ class StreamReceiver(Protocol):
 
     def on_data(self, payload: bytes, *, ended: bool) -> None:
         """Receives part of the request body. The bytes count against the stream's flow control window until
-        they are passed to ``Connection.acknowledge_data``.
+        they are passed to ``Http2Session.acknowledge_data``, and against the connection's budget until the stream
+        ends or they are passed to ``release_request_bytes``.
         """
         ...
 
     def on_reset(self, code: ErrorCode) -> None:
-        """Called when the peer resets the stream or the connection is lost. No further calls follow."""
+        """Called when either side resets the stream, or the connection is lost. No further calls follow."""
         ...
 
     def on_drained(self) -> None:
@@ -27,6 +28,8 @@ class StreamReceiver(Protocol):
 class Stream:
     """An HTTP/2 stream. ``queued`` is the number of bytes waiting to be sent. ``trailers`` are sent once the
     queue is empty, and end the stream. If they are empty, a DATA frame ends it.
+
+    Only the session writes these fields.
     """
 
     __slots__ = (
@@ -40,9 +43,13 @@ class Stream:
         "receive_window",
         "receiver",
         "remote_closed",
+        "request_bytes",
+        "reserved",
+        "response_bytes",
         "send_window",
         "trailers",
         "unconsumed",
+        "work",
     )
 
     def __init__(self, id_: int, send_window: int, receive_window: int) -> None:
@@ -65,6 +72,11 @@ class Stream:
         """The number of bytes already sent from the queue's first chunk."""
         self.queued = 0
         self.trailers: bytes | None = None
+        # These are the stream's shares of the connection's budget. ``response_bytes`` excludes the queue.
+        self.request_bytes = 0
+        self.reserved = 0
+        self.response_bytes = 0
+        self.work = 0
 
     def pop_queued_bytes(self, most: int) -> bytes:
         """Removes and returns up to ``most`` bytes from the queue's first chunk."""

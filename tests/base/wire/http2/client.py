@@ -26,7 +26,6 @@ class Heard:
         self.ended = False
         self.reset_by: ErrorCode | None = None
         self.drains = 0
-        stream.receiver = self
 
     def on_data(self, payload: bytes, *, ended: bool) -> None:
         self.body += payload
@@ -44,16 +43,16 @@ class Peer:
 
     def __init__(self, *, greet: bool = True, **limits: Any) -> None:
         self.now = 0.0
-        self.connection = Http2Session(lambda: None, lambda: self.now, Http2Limits(**limits))
+        self.connection = Http2Session(lambda: None, lambda: self.now, Http2Limits(**limits), self._opened)
         self.heard: dict[int, Heard] = {}
-        self.connection.opened = self._opened
         self.connection.start()
         if greet:
             self.send(frames.PREFACE, frames.encode_settings({}))
             self.got()
 
-    def _opened(self, stream: Stream, headers: Headers) -> None:
+    def _opened(self, _: Http2Session, stream: Stream, headers: Headers) -> Heard:
         self.heard[stream.id] = Heard(stream, headers)
+        return self.heard[stream.id]
 
     def send(self, *pieces: bytes) -> None:
         self.connection.receive(b"".join(pieces))
@@ -64,8 +63,7 @@ class Peer:
 
     def got(self) -> list[tuple[int, int, int, bytes]]:
         """The type, flags, stream and payload of the frames since the last call."""
-        data = b"".join(self.connection.output)
-        self.connection.output = []
+        data = self.connection.take_output()
         found = []
         while data:
             length = int.from_bytes(data[:3], "big")
@@ -102,3 +100,8 @@ def sent(peer: Peer) -> dict[int, int]:
         if kind == frames.DATA:
             found[stream] = found.get(stream, 0) + len(payload)
     return found
+
+
+def count_held_bytes(connection: Http2Session) -> tuple[int, int, int]:
+    budget = connection.budget
+    return budget.requests, budget.reserved, budget.responses

@@ -97,6 +97,23 @@ def test_headers_in_continuations() -> None:
     assert peer.heard[1].ended
 
 
+def test_the_first_headers_after_the_client_shrinks_its_table_confirm_that() -> None:
+    peer = Peer()
+    peer.send(setting(Setting.HEADER_TABLE_SIZE, 100))
+    for stream in (1, 3):
+        peer.connection.respond(peer.open(stream, END).stream, HEAD, b"body")
+    assert [block for kind, _, _, block in peer.got() if kind == frames.HEADERS] == [b"\x20" + HEAD, HEAD]
+
+
+def test_long_trailers_are_split_into_frames() -> None:
+    peer = Peer()
+    peer.connection.send_trailers(peer.open(1, END).stream, bytes(20_000))
+    assert [(kind, flags, len(block)) for kind, flags, _, block in peer.got()] == [
+        (frames.HEADERS, frames.END_STREAM, 16_384),
+        (frames.CONTINUATION, frames.END_HEADERS, 3616),
+    ]
+
+
 def test_padding_and_priority_are_removed() -> None:
     peer = Peer()
     flags = frames.END_HEADERS | frames.PADDED | frames.PRIORITIZED
@@ -149,6 +166,11 @@ def test_unknown_frames_and_settings_are_ignored() -> None:
             [frames.encode_frame(frames.HEADERS, frames.END_HEADERS, 1, REQUEST)],
             ErrorCode.PROTOCOL_ERROR,
             id="trailers that do not end",
+        ),
+        pytest.param(
+            [frames.encode_frame(frames.HEADERS, END, 1, REQUEST)],
+            ErrorCode.PROTOCOL_ERROR,
+            id="trailers with a pseudo-header",
         ),
         pytest.param(
             [frames.encode_frame(frames.PRIORITY, 0, 1, b"x")],
@@ -284,6 +306,34 @@ def test_memory_for_refused_streams_is_bounded() -> None:
         ),
         pytest.param([setting(5, 100)], ErrorCode.PROTOCOL_ERROR, id="frames that are too small"),
         pytest.param([setting(2, 2)], ErrorCode.PROTOCOL_ERROR, id="push neither on nor off"),
+        pytest.param([setting(8, 2)], ErrorCode.PROTOCOL_ERROR, id="CONNECT neither on nor off"),
+        pytest.param([setting(9, 2)], ErrorCode.PROTOCOL_ERROR, id="priorities neither on nor off"),
+        pytest.param(
+            [frames.encode_frame(frames.SETTINGS, 0, 0, bytes(6 * 101))],
+            ErrorCode.PROTOCOL_ERROR,
+            id="101 settings",
+        ),
+        pytest.param(
+            [frames.encode_frame(frames.SETTINGS, frames.ACK, 0)] * 2,
+            ErrorCode.PROTOCOL_ERROR,
+            id="an ack of nothing",
+        ),
+        pytest.param(
+            [frames.encode_frame(frames.GOAWAY, 0, 0, bytes(7))],
+            ErrorCode.FRAME_SIZE_ERROR,
+            id="a short GOAWAY",
+        ),
+        pytest.param(
+            [frames.encode_frame(frames.HEADERS, END, 1, b"\x20" * 20 + REQUEST)],
+            ErrorCode.COMPRESSION_ERROR,
+            id="many sizes of the table",
+        ),
+        pytest.param(
+            [frames.encode_frame(frames.HEADERS, 0, 1, REQUEST)]
+            + [frames.encode_frame(frames.CONTINUATION, 0, 1, bytes(16_000))] * 5,
+            ErrorCode.ENHANCE_YOUR_CALM,
+            id="headers without end",
+        ),
         pytest.param([window(0, 0)], ErrorCode.PROTOCOL_ERROR, id="a window that grows by nothing"),
         pytest.param([window(0, 2**31 - 1)], ErrorCode.FLOW_CONTROL_ERROR, id="a window that is too large"),
         pytest.param([window(9, 1)], ErrorCode.PROTOCOL_ERROR, id="a window of no stream"),
@@ -327,44 +377,7 @@ def test_a_broken_connection_notifies_its_calls() -> None:
     assert call.reset_by is ErrorCode.CANCEL
 
 
-# ---- floods that would cost the server more than the client
-
-
-@pytest.mark.parametrize(
-    "pieces",
-    [
-        pytest.param([setting(99, 1)] * 1_100, id="settings"),
-        pytest.param([frames.encode_frame(frames.PRIORITY, 0, 1, bytes(5))] * 10_100, id="priorities"),
-        pytest.param([frames.encode_frame(frames.DATA, 0, 1)] * 1_100, id="data that is empty"),
-        pytest.param(
-            [
-                piece
-                for stream in range(3, 2_300, 2)
-                for piece in (
-                    frames.encode_frame(frames.HEADERS, END, stream, REQUEST),
-                    frames.encode_rst_stream(stream, ErrorCode.CANCEL),
-                )
-            ],
-            id="streams that are reset at once",
-        ),
-        pytest.param(
-            [frames.encode_frame(frames.HEADERS, 0, 3, REQUEST)]
-            + [frames.encode_frame(frames.CONTINUATION, 0, 3)] * 1_100,
-            id="continuations that are empty",
-        ),
-        pytest.param(
-            [frames.encode_frame(frames.HEADERS, 0, 3, REQUEST)]
-            + [frames.encode_frame(frames.CONTINUATION, 0, 3, bytes(16_000))] * 5,
-            id="headers without end",
-        ),
-        pytest.param([frames.encode_frame(frames.PING, 0, 0, bytes(8))] * 5, id="pings"),
-    ],
-)
-def test_floods_end_the_connection(pieces: list[bytes]) -> None:
-    peer = Peer()
-    peer.open(1)
-    peer.send(*pieces)
-    assert peer.farewell()[0] is ErrorCode.ENHANCE_YOUR_CALM
+# ---- what is no flood
 
 
 def test_a_browser_may_reorder_and_cancel_any_number_of_watches() -> None:
@@ -437,6 +450,15 @@ def test_a_graceful_end_waits_for_the_calls() -> None:
     assert not peer.connection.closed
     peer.connection.respond(call.stream, HEAD, b"v", TAIL)
     assert peer.connection.closed
+
+
+def test_after_the_clients_goaway_the_connection_ends_with_its_last_call() -> None:
+    peer = Peer()
+    call = peer.open(1, END)
+    peer.send(frames.encode_goaway(0, ErrorCode.NO_ERROR))
+    assert not peer.connection.closed
+    peer.connection.respond(call.stream, HEAD, b"v", TAIL)
+    assert peer.farewell()[0] is ErrorCode.NO_ERROR
 
 
 def test_a_lost_transport_notifies_the_calls() -> None:

@@ -26,6 +26,17 @@ def test_a_response_waits_for_the_windows() -> None:
     assert not peer.connection.streams
 
 
+def test_a_window_that_is_lowered_below_zero_holds_the_response_back() -> None:
+    peer = Peer()
+    peer.send(setting(Setting.INITIAL_WINDOW_SIZE, 200_000))
+    peer.connection.respond(peer.open(1, END).stream, HEAD, bytes(100_000), TAIL)
+    assert sent(peer) == {1: 65_535}
+    peer.send(setting(Setting.INITIAL_WINDOW_SIZE, 1000), window(0, 1 << 20))
+    assert sent(peer) == {}
+    peer.send(window(1, 65_535))
+    assert sent(peer) == {1: 1000}
+
+
 def test_streams_share_the_connections_window_by_turns() -> None:
     peer = Peer()
     peer.send(setting(Setting.INITIAL_WINDOW_SIZE, 1_000_000))
@@ -58,6 +69,7 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
     peer = Peer()
     connection = peer.connection
     peer.send(setting(Setting.INITIAL_WINDOW_SIZE, 2**31 - 1), window(0, 2**30))
+    connection.trust()
     answered = 0
     while not connection.is_congested():
         assert answered < 20
@@ -65,11 +77,14 @@ def test_what_the_transport_has_not_taken_yet_counts_for_congestion() -> None:
         answered += 1
     assert answered == 9
     turns: list[str] = []
-    for name in ("cancelled", "next", "last"):
-        connection.call_when_not_congested(lambda name=name: turns.append(name) or name != "cancelled")
+    for number, name in ((101, "cancelled"), (103, "next"), (105, "last")):
+        stream = peer.open(number, END).stream
+        connection.call_when_not_congested(
+            stream, lambda name=name: turns.append(name) or name != "cancelled"
+        )
     connection.wake_next_waiter()
     assert not turns
-    connection.output = []
+    connection.take_output()
     connection.wake_next_waiter()
     assert turns == ["cancelled", "next"]
     assert not connection.is_congested()

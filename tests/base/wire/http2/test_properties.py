@@ -26,7 +26,9 @@ def play(pieces):
     for piece in pieces:
         peer.send(piece)
         assert len(peer.connection.streams) <= 2
-        assert peer.connection.queued == sum(each.queued for each in peer.connection.streams.values())
+        assert peer.connection.budget.responses == sum(
+            each.queued for each in peer.connection.streams.values()
+        )
     heard = {
         number: (each.headers, each.body, each.ended, each.reset_by) for number, each in peer.heard.items()
     }
