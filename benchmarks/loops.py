@@ -7,15 +7,14 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
+from kube.cli.heap import GC_THRESHOLDS
+
 PLAIN_LOOPS: Final[dict[str, Callable[[Coroutine[Any, Any, Any]], Any]]] = {"asyncio": asyncio.run}
 if sys.platform != "win32":
     import uvloop
 
     PLAIN_LOOPS["uvloop"] = uvloop.run
 run_on_fastest_loop: Final = PLAIN_LOOPS.get("uvloop", asyncio.run)
-
-GC_THRESHOLDS: Final = (20_000, 125, 100)
-"""The GC thresholds of `kube up`. They are duplicated here because older checkouts keep them in another module."""
 
 
 @contextmanager

@@ -8,13 +8,7 @@ from pathlib import Path
 
 CURRENT_PACKAGE = "KUBE_BENCH_PACKAGE"
 """The environment variable with the directory of the `kube` package that started the comparison."""
-MEASURING_CODE = {
-    "kube.bench": "",
-    "kube.api.readiness": "api",
-    "kube.base.durations": "base",
-    "kube.base.spelling": "base",
-    "kube.base.process.usage": "base/process",
-}
+MEASURING_CODE = {"kube.bench": "", "kube.base.process.usage": "base/process"}
 """Both sides import these modules from that package, so that they are measured alike. Values are directories."""
 
 

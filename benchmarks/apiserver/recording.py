@@ -14,6 +14,7 @@ import msgspec
 
 from benchmarks.apiserver.target import Target
 from benchmarks.harness import BenchmarkError
+from kube.base.wire.protowire import iter_fields
 from kube.bench.http.connection import JSON, MERGE_PATCH, ApiEndpoint, LoadConnection
 from kube.bench.http.load import Caller, ClosedLoop, Generator, Sample
 
@@ -208,8 +209,6 @@ def whole_list(target: Target, items: int, media: str = JSON) -> Sample:
     if media == JSON:
         found = len(msgspec.json.decode(body, type=_List).items)
     else:
-        from kube.base.wire.protowire import iter_fields  # noqa: PLC0415  # older checkouts lack it
-
         # Field 2 of the envelope is the list, and field 2 of that is an item.
         found = sum(
             number == 2 for number, _ in iter_fields(dict(iter_fields(body.removeprefix(b"k8s\0")))[2])

@@ -11,9 +11,10 @@ from typing import Any
 
 from benchmarks.harness import BenchmarkError, Parser, Report, count
 from kube.bench.harness import add_kubeconfig_options, check_cluster_flags
+from kube.bench.http import kubeconfig
 from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.load import Sample, closed_loop
-from kube.bench.http.target import RunTarget, generate_run_id, record_server
+from kube.bench.http.target import RunTarget, describe_server, generate_run_id
 from kube.bench.running.cleanup import RunCleanup
 from kube.bench.servers import kube_up, permit_user, programs
 
@@ -84,8 +85,6 @@ def targets(options: Namespace, report: Report | None = None) -> Callable[[], Ab
     check_cluster_flags(options, ("loop", "replicas", "store", "profile"))
     if options.kubeconfig is None:
         return partial(_own, options, report)
-    from kube.bench.http import kubeconfig  # noqa: PLC0415  # older checkouts lack its imports
-
     endpoint = kubeconfig.endpoint_of(options.kubeconfig, options.context, ask=not options.yes)
     if report is not None:
         kubeconfig.record_borrowed_server(report, endpoint)
@@ -104,7 +103,7 @@ def _own(options: Namespace, report: Report | None) -> Iterator[Target]:
         kube_up(cluster, "--nodes=0", store, loop=options.loop or "uvloop", profile=options.profile)
         permit_user(cluster)
         if report is not None:
-            record_server(report, cluster.user, "kube up")
+            report.result.server = describe_server(cluster.user, "kube up")
         target = new_target(cluster.user, cluster.pids, getattr(options, "size", 0))
         target.create_namespace()
         yield target

@@ -8,8 +8,8 @@ import sys
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
-from benchmarks.store.members import open_store
 from benchmarks.store.puts import settled
+from kube import open_store
 from kube.bench.processes import megabytes, require_linux
 
 DESCRIPTION = (

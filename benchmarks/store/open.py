@@ -9,10 +9,10 @@ from pathlib import Path
 from benchmarks.harness import Parser, Report, timed
 from benchmarks.loops import run_on_fastest_loop
 from benchmarks.store.extras import require_extras
-from benchmarks.store.members import open_store
 from benchmarks.store.memory import value
 from benchmarks.store.servers import serving
 from benchmarks.store.workloads import count
+from kube import open_store
 from kube.bench.processes import KUBE, directory, free_port, process
 
 DESCRIPTION = "The directory is filled and closed before timing starts. Checked: the number of keys."

@@ -11,7 +11,7 @@ from typing import Any
 
 from benchmarks.harness import Parser, Report
 from benchmarks.loops import PLAIN_LOOPS, run_as_kube_up
-from benchmarks.store.members import open_store
+from kube import open_store
 from kube.bench.processes import directory
 from kube.bench.reporting.results import Row
 from kube.store.kv import Compare, CompareResult, CompareTarget, Put, Range, Txn

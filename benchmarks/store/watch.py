@@ -7,7 +7,7 @@ import time
 from argparse import Namespace
 
 from benchmarks.harness import Parser, Report
-from benchmarks.store.members import open_store
+from kube import open_store
 from kube.store.kv import WatchStream, prefix_end
 from kube.store.local import LocalStore
 

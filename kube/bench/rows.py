@@ -5,6 +5,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from math import ceil
 from statistics import median
+from typing import NamedTuple
 
 from kube.bench.definition import Step
 from kube.bench.http.load import Sample
@@ -27,15 +28,17 @@ REQUEST_TO_READY = "request to pod ready"
 COPY_READY = "copy ready"
 COPY_GONE = "copy gone"
 WATCH_LAG = "watch lag"
+LATENCIES = {verb: f"{verb} latency" for verb in ("create", "delete", "patch", "get", "list")}
 WRITE_PAUSE = "write pause"
 WITHOUT_QUORUM = "time without quorum"
 TIME_UNTIL_SERVED = "time until served"
 COPY_CHANGES = "copy changes"
+OPERATOR_WRITES = "operator writes"
 PER_OBJECT = "per object"
 _COSTS = {
     # The name in a step, with the name for the whole run and the unit.
     "operator requests": ("requests: all", PER_OBJECT),
-    "operator writes": ("requests: writes", PER_OBJECT),
+    OPERATOR_WRITES: ("requests: writes", PER_OBJECT),
     "operator failed requests": ("requests: failed", PER_OBJECT),
     "operator CPU per object": ("operator: processor time for each object", "ms"),
     "operator peak memory": ("operator: peak memory", "MiB"),
@@ -49,6 +52,36 @@ HEALTH_ROWS = {
 COLUMNS = {"p50": 50, "p95": 95, "p99": 99, "max": 100}
 ALL_COLUMNS = {"p50": 50, "p90": 90} | COLUMNS
 _VERBS = {"churn": ("delete", "create"), "scale": ("patch",)}
+
+
+class PossibleRow(NamedTuple):
+    """What a row would measure. A threshold keeps this, so that nothing has to interpret the row's name."""
+
+    unit: str
+    time: str = ""
+    """For a percentile, its key in ``Measurement.times``."""
+    rank: int = 0
+    is_cost: bool = False
+    counts_writes: bool = False
+
+
+@dataclass(frozen=True)
+class PlannedThreshold:
+    """A threshold, with the step and the quantity that it limits."""
+
+    row: str
+    limit: float
+    is_minimum: bool
+    step: str
+    """Empty for a row of the whole run."""
+    measures: PossibleRow
+
+    @property
+    def is_time_limit(self) -> bool:
+        return bool(self.measures.time) and not self.is_minimum
+
+    def to_result(self) -> Threshold:
+        return Threshold(self.row, self.limit, self.is_minimum)
 
 
 @dataclass
@@ -102,6 +135,16 @@ class Measurement:
     guarantees: dict[str, Check] = field(default_factory=dict)
     is_incomplete: bool = False
 
+    def list_response_times(self) -> list[array[float]]:
+        """Returns the times that only the cluster causes: those of each verb's requests, and of their events."""
+        return [self.times[name] for name in (*LATENCIES.values(), WATCH_LAG) if self.times.get(name)]
+
+    def find_percentile(self, row: PossibleRow) -> float | None:
+        """Returns the row's milliseconds, or None if the step has measured no such time."""
+        if times := self.times.get(row.time):
+            return _milliseconds(sorted(times), row.rank)
+        return None
+
 
 @dataclass
 class PodHealth:
@@ -135,46 +178,43 @@ def _list_times(step: Step, *, is_watched: bool = True, may_start_pods: bool = T
     if is_watched and not (step.delete or step.get):
         names += [COPY_READY, *((REQUEST_TO_READY, *POD_TIMES) if may_start_pods else ()), WATCH_LAG]
     readers = [verb for verb in ("get", "list") if getattr(step.readers, verb)]
-    return names + [f"{verb} latency" for verb in (*_VERBS.get(step.action, [step.action]), *readers)]
+    return names + [LATENCIES[verb] for verb in (*_VERBS.get(step.action, [step.action]), *readers)]
 
 
 def list_possible_rows(
     step: Step, *, is_watched: bool, may_start_pods: bool, has_operator: bool = False
-) -> dict[str, str]:
-    """Maps the rows that can have a threshold to their units."""
-    costs = {name: unit for name, (_, unit) in _COSTS.items() if has_operator}
-    if not step.has_load:
-        served = {TIME_UNTIL_SERVED: "ms"} if step.restart else {}
-        return served | costs | ({COPY_CHANGES: "per copy"} if has_operator else {})
-    times = _list_times(step, is_watched=is_watched, may_start_pods=may_start_pods)
-    rates = ["throughput", "pod throughput"] if POD_TIMES[-1] in times else ["throughput"]
-    if has_operator and step.patches_only_metadata:
-        times = [each for each in times if each != COPY_READY]
-        rates = []
-    durations = [
-        f"{name} {column}" for name in times for column in _list_columns(name, has_operator=has_operator)
-    ]
-    if step.faults:
-        durations += [WRITE_PAUSE, WITHOUT_QUORUM]
-    return dict.fromkeys(rates, "1/s") | dict.fromkeys(durations, "ms") | costs
+) -> dict[str, PossibleRow]:
+    """Returns the rows that can have a threshold, by name."""
+    found = {}
+    if step.has_load:
+        times = _list_times(step, is_watched=is_watched, may_start_pods=may_start_pods)
+        if has_operator and step.patches_only_metadata:
+            times = [each for each in times if each != COPY_READY]
+        else:
+            found["throughput"] = PossibleRow("1/s")
+            if POD_TIMES[-1] in times:
+                found["pod throughput"] = PossibleRow("1/s")
+        for time in times:
+            for column, rank in _list_columns(time, has_operator=has_operator).items():
+                found[f"{time} {column}"] = PossibleRow("ms", time, rank)
+        if step.faults:
+            found |= dict.fromkeys((WRITE_PAUSE, WITHOUT_QUORUM), PossibleRow("ms"))
+    elif step.restart:
+        found[TIME_UNTIL_SERVED] = PossibleRow("ms")
+    if has_operator:
+        for name, (_, unit) in _COSTS.items():
+            found[name] = PossibleRow(unit, is_cost=True, counts_writes=name == OPERATOR_WRITES)
+        if not step.has_load:
+            found[COPY_CHANGES] = PossibleRow("per copy", counts_writes=True)
+    return found
 
 
 def _list_columns(time: str, *, has_operator: bool) -> dict[str, int]:
     return ALL_COLUMNS if has_operator and time == COPY_READY else COLUMNS
 
 
-def is_time_limit(threshold: Threshold) -> bool:
-    return not threshold.is_minimum and threshold.row.rpartition(" ")[2] in ALL_COLUMNS
-
-
-def name_row(step: str, row: str, *, is_only_step: bool) -> str:
-    """The costs of a run's only step are those of the whole run, and are not listed twice."""
-    if is_only_step and row.startswith("operator "):
-        return _name_total(row)
-    return f"{step}: {row}"
-
-
-def _name_total(row: str) -> str:
+def name_total(row: str) -> str:
+    """Returns the name that a step's cost has for the whole run."""
     return _COSTS[row][0] if row in _COSTS else f"requests: {row.removeprefix('operator ')}"
 
 
@@ -184,7 +224,7 @@ def add_costs(report: Report, step: str, costs: Costs, objects: int) -> None:
     def find_row(name: str, unit: str, **fields: object) -> Row:
         # Up to release 0.9.0, counts ended after ten seconds.
         definition = 1 if unit == "MiB" else 2
-        title = f"{step}: {name}" if step else _name_total(name)
+        title = f"{step}: {name}" if step else name_total(name)
         row = report.row(title, unit, definition=definition, **fields)
         row.is_incomplete |= costs.is_incomplete
         return row
@@ -230,9 +270,6 @@ def add_rows(report: Report, step: Step, measurement: Measurement) -> None:
         row = report.row(f"{step.name}: {COPY_CHANGES}", "per copy")
         row.samples.append(measurement.costs.changes / step.total)
         row.is_incomplete |= measurement.costs.is_incomplete
-    add_guarantees(report, step, measurement)
-    for note in measurement.notes:
-        report.note(f"{step.name}: {note}")
 
 
 def _add_load_rows(report: Report, step: Step, measurement: Measurement) -> None:
@@ -273,6 +310,11 @@ def _add_load_rows(report: Report, step: Step, measurement: Measurement) -> None
     add("generator CPU", "s", sample.generator * sample.seconds, chart=GENERATOR_CHART, is_detail=True)
 
 
+def add_notes(report: Report, step: Step, measurement: Measurement) -> None:
+    for note in measurement.notes:
+        report.note(f"{step.name}: {note}")
+
+
 def add_guarantees(report: Report, step: Step, measurement: Measurement) -> None:
     for name, check in measurement.guarantees.items():
         report.result.add_guarantee(
@@ -283,7 +325,7 @@ def add_guarantees(report: Report, step: Step, measurement: Measurement) -> None
 def _is_result(step: Step, name: str) -> bool:
     """Without a rate, a server that accepts writes sooner has longer queues behind them, which is no regression."""
     if step.is_closed_loop:
-        return name.endswith("latency")
+        return name in LATENCIES.values()
     if step.is_paced:
         return name not in POD_TIMES
     return name in (COPY_READY, COPY_GONE, REQUEST_TO_READY)

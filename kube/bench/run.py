@@ -9,13 +9,12 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
-
-import msgspec
 
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery import serializer
@@ -26,7 +25,7 @@ from kube.bench.errors import BenchmarkError, NotReadyError
 from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.kubeconfig import endpoint_of, record_borrowed_server
 from kube.bench.http.load import Generator
-from kube.bench.http.target import NAMESPACES, build_target, record_server
+from kube.bench.http.target import NAMESPACES, build_target, describe_server
 from kube.bench.inputs.confinement import confine_plan
 from kube.bench.inputs.effects import describe_refusal
 from kube.bench.inputs.nodes import MOST_NODES, choose_node_groups, describe_node_groups
@@ -35,8 +34,9 @@ from kube.bench.inputs.sources import Tree, get_map
 from kube.bench.inputs.stand_ins import add_stand_ins
 from kube.bench.inputs.unmatched_rules import UnmatchedWorkloadRules
 from kube.bench.processes import HAS_PROC, megabytes
+from kube.bench.record import RunRecord, add_guarantees, add_run
 from kube.bench.reporting.report import Report
-from kube.bench.reporting.results import GENERATOR_CHART, SERVER_CHART, Check, RateTrial, RunResult, Search
+from kube.bench.reporting.results import GENERATOR_CHART, Check, RateTrial, Search
 from kube.bench.running.admission import AdmissionCheck
 from kube.bench.running.cleanup import RunCleanup
 from kube.bench.running.discovery import Discovery
@@ -50,7 +50,7 @@ from kube.bench.running.operator_steps import OperatorSteps
 from kube.bench.running.preparation import NEW_CRD_SECONDS, Preparation
 from kube.bench.running.request_counts import USER, AuditLog
 from kube.bench.running.runner import Run
-from kube.bench.servers import Programs, kube_up, list_success_flags, permit_user, programs, wait_for_nodes
+from kube.bench.servers import Programs, kube_up, permit_user, programs, wait_for_nodes
 from kube.client.kubeconfig.kubeconfig import Kubeconfig, build_kubeconfig, load
 from kube.sdk.client import Client
 from kube.sdk.lenient_apply import LenientApplyClient
@@ -59,8 +59,8 @@ from kube.sdk.manifest_reader import read_manifests
 OWN_FLAGS = frozenset({"--port", "--host", "--kubeconfig", "--token-auth-file", "--detach", "--merge"})
 STOP_SECONDS = 60
 DEFAULT_MEMBERS = 3
-RunOnce = Callable[[Plan, str], rows.Measurement | None]
-"""Takes a plan and a title for the progress. Returns the last step's measurement, or None if the run is invalid."""
+RunOnce = Callable[[Plan, str], RunRecord]
+"""Takes a plan and a title for the progress."""
 
 
 @dataclass(frozen=True)
@@ -104,28 +104,27 @@ def run_plan(report: Report, plan: Plan, options: RunOptions) -> None:
     describe_plan(report, plan)
     if plan.command and not HAS_PROC:
         report.note("The operator's memory and processor time are measured only on Linux.")
-    try:
-        if options.kubeconfig is None:
-            run_once: RunOnce = partial(_run_on_own_cluster, report, options)
-        else:
-            run_once = _borrow_cluster(report, plan, options)
-        if plan.searched_step:
-            _search_limit(report, plan, run_once)
-        else:
-            for number in report.runs(options.runs):
-                if run_once(plan, f"run {number + 1}") is None:
-                    break
-    except BenchmarkError as error:
-        if not result.invalid:
-            raise
-        report.note(f"The cleanup failed too: {error}")
+    if options.kubeconfig is None:
+        run_once: RunOnce = _OwnClusters(report, options).run
+    else:
+        run_once = _borrow_cluster(report, plan, options)
+    if plan.searched_step:
+        has_pods = _search_limit(report, plan, run_once).has_ready_pods
+    else:
+        has_pods = False
+        for number in report.runs(options.runs):
+            record = run_once(plan, f"run {number + 1}")
+            add_run(report, record)
+            has_pods |= record.has_ready_pods
+            if record.invalid:
+                break
     if result.invalid:
         return
     if HAS_PROC:
         row = report.row("generator: peak memory", "MiB", chart=GENERATOR_CHART, is_detail=True)
         row.samples.append(megabytes(kind="VmHWM"))
     awaits_pods = not plan.is_sample and any(each.watch for each in plan.workloads.values())
-    if awaits_pods and not any(row.unit == "pods" for row in result.rows):
+    if awaits_pods and not has_pods:
         result.facts["Pods"] = (
             "none. The workload created no pods, so the times are those of its objects alone"
         )
@@ -141,7 +140,7 @@ def describe_plan(report: Report, plan: Plan) -> None:
     result = report.result
     result.benchmark = plan.title
     result.settings["workload"] = plan.digest
-    result.thresholds = plan.thresholds
+    result.thresholds = [each.to_result() for each in plan.thresholds]
     result.steps = {step.name: step.describe_load() for step in plan.steps}
     if plan.file.description:
         result.facts["Description"] = plan.file.description
@@ -155,13 +154,11 @@ def describe_plan(report: Report, plan: Plan) -> None:
         report.note(note)
 
 
-def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> None:
-    """Each trial is a run. The result keeps the figures of the best one."""
-    result = report.result
-    prefix = f"{plan.searched_step}: "
+def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> RunRecord:
+    """Each trial is a run. Reports and returns the best one, or an invalid one."""
     threshold = plan.thresholds[0]
-    found = Search(threshold, [])
-    outcomes: list[tuple[Plan, RunResult]] = []
+    found = Search(threshold.to_result(), [])
+    records = []
     trials = search.choose_trials(threshold.limit / 1e3)
     rate, seconds = next(trials)
     while True:
@@ -170,37 +167,37 @@ def _search_limit(report: Report, plan: Plan, run_once: RunOnce) -> None:
             trial_plan.quiet = 0  # its costs are not reported
         title = f"{rate:g}/s for {seconds:g} s"
         report.progress(title)
-        if (measurement := run_once(trial_plan, title)) is None:
-            result.invalid[-1] = f"at {rate:g}/s, {result.invalid[-1]}"
-            return
-        figures = {row.name: row.median for row in result.rows}
-        is_met = all(
-            figures[each.row] <= each.limit
-            for each in plan.thresholds
-            if each.row.startswith(prefix) and each.row in figures and rows.is_time_limit(each)
-        )
-        if threshold.row not in figures:
-            raise BenchmarkError(
-                f"--rate max needs the row {threshold.row}, which this workload does not have"
-            )
-        found.trials.append(
-            search.judge_trial(rate, seconds, figures[threshold.row], measurement, is_met=is_met)
-        )
-        outcomes.append((trial_plan, msgspec.structs.replace(result, facts=dict(result.facts))))
-        result.rows = []
-        result.distributions = {}
-        result.notes = [each for each in result.notes if not each.startswith(prefix)]
+        record = run_once(trial_plan, title)
+        if record.invalid:
+            add_run(report, replace(record, invalid=f"at {rate:g}/s, {record.invalid}"))
+            return record
+        add_guarantees(report, record)
+        records.append(record)
+        found.trials.append(_judge_trial(record, rate, seconds))
         try:
             rate, seconds = trials.send(found.trials[-1])
         except StopIteration as end:
             passed, failed = end.value
             break
-    best, kept = outcomes[found.trials.index(passed or failed)]
-    for field in ("rows", "distributions", "timelines", "notes", "facts", "server"):
-        setattr(result, field, getattr(kept, field))
-    result.search = found
-    describe_plan(report, best)
+    best = records[found.trials.index(passed or failed)]
+    add_run(report, best)
+    report.result.search = found
+    describe_plan(report, best.plan)
     _add_limit(report, passed, failed)
+    return best
+
+
+def _judge_trial(record: RunRecord, rate: float, seconds: float) -> RateTrial:
+    plan = record.plan
+    measurement = record.measurements[-1]
+    latency = measurement.find_percentile(plan.thresholds[0].measures)
+    if latency is None:
+        raise BenchmarkError(
+            f"--rate max needs the row {plan.thresholds[0].row}, which this workload does not have"
+        )
+    limits = [each for each in plan.thresholds if each.step == plan.searched_step and each.is_time_limit]
+    is_met = all((measurement.find_percentile(each.measures) or 0) <= each.limit for each in limits)
+    return search.judge_trial(rate, seconds, latency, measurement, is_met=is_met)
 
 
 def _add_limit(report: Report, passed: RateTrial | None, failed: RateTrial) -> None:
@@ -227,7 +224,7 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
     kubectl = join(["kubectl", f"--kubeconfig={options.kubeconfig}", f"--context={context}"])
     with endpoint.keep_alive():
         record_borrowed_server(report, endpoint)
-        _describe_nodes(report, endpoint)
+        report.result.facts["Nodes"], _ = _describe_nodes(endpoint)
         if unused := sorted(plan.simulation.keys() - {"seed"}):
             report.note(f"These fields don't apply to the cluster of a kubeconfig: {', '.join(unused)}.")
         # This is read once, because listing all pods is expensive on a large cluster.
@@ -248,13 +245,13 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
         if refusal := describe_refusal(harms, options.allow):
             raise BenchmarkError("\n".join([refusal, *leftovers]))
 
-    def run_once(plan: Plan, title: str) -> rows.Measurement | None:
+    def run_once(plan: Plan, title: str) -> RunRecord:
         target = build_target(endpoint, plan.namespace)
         discovery = Discovery(plan, target)
         refuse(Guard(plan, target, discovery).find_harms())
         check = partial(refuse, AdmissionCheck(plan, target, discovery, neighbors).find_harms())
-        measurement = None
-        with ExitStack() as stack:
+        record = RunRecord(plan, title)
+        with _keeping_invalid_run(record), ExitStack() as stack:
             operator = None
             if plan.command:
                 chosen = _select_context(config, context, target.namespace)
@@ -262,12 +259,12 @@ def _borrow_cluster(report: Report, plan: Plan, options: RunOptions) -> RunOnce:
             cleanup = stack.enter_context(RunCleanup(target, report.progress, kubectl))
             if operator:
                 stack.callback(operator.revive)
-            stack.enter_context(_explaining(report, plan, path, context))
+            stack.enter_context(_explaining(record, path, context))
             prepared = Preparation(plan, target, discovery, cleanup, check=check)
             if prepared.has_new_kinds:
                 time.sleep(NEW_CRD_SECONDS)
-            measurement = run_steps(report, prepared, title, operator)
-        return measurement  # noqa: RET504  # it stays None if _explaining has caught an invalid step
+            run_steps(record, prepared, report.progress, operator)
+        return record
 
     return run_once
 
@@ -283,50 +280,65 @@ def _select_context(config: Kubeconfig, name: str, namespace: str) -> Kubeconfig
     )
 
 
-def _run_on_own_cluster(
-    report: Report, options: RunOptions, plan: Plan, title: str
-) -> rows.Measurement | None:
-    flags, simulation = _choose_cluster(report, plan, options)
-    measurement = None
-    with programs() as cluster, ExitStack() as stack:
-        token = secrets.token_hex(16)
-        log = None
-        if plan.command:
-            cluster.tokens.write_text(f"{cluster.tokens.read_text()}{token},{USER},3,system:masters\n")
-            log = AuditLog(cluster.folder)
-        stack.enter_context(
-            _start_cluster(cluster, [*flags, *(log.flags if log else ())], simulation, options)
-        )
-        endpoint = cluster.user
-        record_server(report, endpoint, shlex.join(["kube", "up", *flags]))
-        if plan.plain_setup:
-            asyncio.run(_apply_setup(cluster.folder / "written", plan.plain_setup))
-        is_first = "Nodes" not in report.result.facts
-        is_simulated = (is_first or plan.searched_step) and _describe_nodes(report, endpoint)
-        if is_first and is_simulated and not plan.is_sample:
+class _OwnClusters:
+    """Starts a new cluster for each run."""
+
+    def __init__(self, report: Report, options: RunOptions) -> None:
+        self._report = report
+        self._options = options
+        self._is_first = True
+
+    def run(self, plan: Plan, title: str) -> RunRecord:
+        report = self._report
+        options = self._options
+        record = RunRecord(plan, title)
+        flags, simulation = _choose_cluster(record, options)
+        with _keeping_invalid_run(record), programs() as cluster, ExitStack() as stack:
+            token = secrets.token_hex(16)
+            log = None
+            if plan.command:
+                cluster.tokens.write_text(f"{cluster.tokens.read_text()}{token},{USER},3,system:masters\n")
+                log = AuditLog(cluster.folder)
+            stack.enter_context(
+                _start_cluster(cluster, [*flags, *(log.flags if log else ())], simulation, options)
+            )
+            endpoint = cluster.user
+            record.server = describe_server(endpoint, shlex.join(["kube", "up", *flags]))
+            if plan.plain_setup:
+                asyncio.run(_apply_setup(cluster.folder / "written", plan.plain_setup))
+            self._inspect_nodes(record, endpoint, flags)
+            target = replace(build_target(endpoint, plan.namespace, cluster.pids), admin=cluster.admin)
+            if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
+                target.create_namespace()
+            operator = None
+            if plan.command:
+                ca = load(cluster.folder / "written").connection().ca
+                config = build_kubeconfig(
+                    "bench", cluster.admin.url, ca=ca, token=token, user=USER, namespace=target.namespace
+                )
+                operator = stack.enter_context(open_operator(plan.command, config, report))
+            cleanup = RunCleanup(target, report.progress)
+            if options.up:  # options such as --data-dir make the objects outlast the process
+                stack.enter_context(cleanup)
+                if operator:
+                    stack.callback(operator.revive)
+            stack.enter_context(_explaining(record, cluster.folder / "config", None))
+            prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
+            run_steps(record, prepared, report.progress, operator, log)
+        return record
+
+    def _inspect_nodes(self, record: RunRecord, endpoint: ApiEndpoint, flags: list[str]) -> None:
+        """Only the trials of a search differ in their nodes. The stand-ins stay in the plan for later runs."""
+        plan = record.plan
+        if not (self._is_first or plan.searched_step):
+            return
+        record.nodes, is_simulated = _describe_nodes(endpoint)
+        if self._is_first and is_simulated and not plan.is_sample:
             groups = [each["name"] for each in endpoint.call("GET", "/apis")["groups"]]
             runs_programs = any(flag.startswith("--program") for flag in flags)
             for note in add_stand_ins(plan, groups, runs_programs=runs_programs):
-                report.note(note)
-        target = replace(build_target(endpoint, plan.namespace, cluster.pids), admin=cluster.admin)
-        if plan.namespace and not endpoint.call("GET", f"{NAMESPACES}/{plan.namespace}", allowed=404):
-            target.create_namespace()
-        operator = None
-        if plan.command:
-            ca = load(cluster.folder / "written").connection().ca
-            config = build_kubeconfig(
-                "bench", cluster.admin.url, ca=ca, token=token, user=USER, namespace=target.namespace
-            )
-            operator = stack.enter_context(open_operator(plan.command, config, report))
-        cleanup = RunCleanup(target, report.progress)
-        if options.up:  # options such as --data-dir make the objects outlast the process
-            stack.enter_context(cleanup)
-            if operator:
-                stack.callback(operator.revive)
-        stack.enter_context(_explaining(report, plan, cluster.folder / "config", None))
-        prepared = Preparation(plan, target, Discovery(plan, target), cleanup)
-        measurement = run_steps(report, prepared, title, operator, log)
-    return measurement  # noqa: RET504  # it stays None if _explaining has caught an invalid step
+                self._report.note(note)
+        self._is_first = False
 
 
 async def _apply_setup(kubeconfig: Path, paths: Sequence[Path]) -> None:
@@ -351,29 +363,33 @@ class _InvalidStepError(BenchmarkError):
 
 
 @contextmanager
-def _explaining(report: Report, plan: Plan, kubeconfig: Path, context: str | None) -> Iterator[None]:
+def _explaining(record: RunRecord, kubeconfig: Path, context: str | None) -> Iterator[None]:
     """Explains a failure while the run's objects still exist."""
     try:
         yield
     except NotReadyError as error:
-        raise BenchmarkError(explain(error, plan, kubeconfig, context)) from None
+        raise BenchmarkError(explain(error, record.plan, kubeconfig, context)) from None
     except _InvalidStepError as error:
-        _invalidate(report, f"{error.step}: {explain(error.cause, plan, kubeconfig, context)}{error.output}")
+        explanation = explain(error.cause, record.plan, kubeconfig, context)
+        record.invalid = f"{error.step}: {explanation}{error.output}"
 
 
-def _invalidate(report: Report, why: str) -> None:
-    report.result.invalid.append(why)
-    # The figures of the runs that happened to succeed would flatter the cluster.
-    report.result.rows.clear()
-    report.result.distributions.clear()
+@contextmanager
+def _keeping_invalid_run(record: RunRecord) -> Iterator[None]:
+    """An error of the cleanup must not hide why the run was invalid."""
+    try:
+        yield
+    except BenchmarkError as error:
+        if not record.invalid:
+            raise
+        record.notes.append(f"The cleanup failed too: {error}")
 
 
-def _describe_nodes(report: Report, endpoint: ApiEndpoint) -> bool:
-    """Returns whether no node is real."""
+def _describe_nodes(endpoint: ApiEndpoint) -> tuple[str, bool]:
+    """Returns a description, and whether no node is real."""
     listed = endpoint.call("GET", "/api/v1/nodes?resourceVersion=0", allowed=403)
     if listed is None:
-        report.result.facts["Nodes"] = "not known to be real or simulated, because you may not list them"
-        return False
+        return "not known to be real or simulated, because you may not list them", False
     nodes = listed["items"]
     simulated = sum(map(_is_simulated, nodes))
     parts = [f"{len(nodes) - simulated:,} real"] if len(nodes) > simulated else []
@@ -381,8 +397,7 @@ def _describe_nodes(report: Report, endpoint: ApiEndpoint) -> bool:
         parts.append(
             f"{simulated:,} simulated. They run no containers, so pod times include your application only if it runs as a program"
         )
-    report.result.facts["Nodes"] = " and ".join(parts) or "none at the start"
-    return simulated == len(nodes)
+    return " and ".join(parts) or "none at the start", simulated == len(nodes)
 
 
 def _is_simulated(node: Tree) -> bool:
@@ -413,8 +428,9 @@ def _list_flags(options: RunOptions) -> list[str]:
     return flags
 
 
-def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[list[str], Tree]:
+def _choose_cluster(record: RunRecord, options: RunOptions) -> tuple[list[str], Tree]:
     """Returns the flags of `kube up`, and the content of its --simulation."""
+    plan = record.plan
     flags = _list_flags(options)
     if plan.has_faults:
         flags.append("--test-bench")
@@ -428,8 +444,7 @@ def _choose_cluster(report: Report, plan: Plan, options: RunOptions) -> tuple[li
         groups = choose_node_groups(plan)
         if notes := list(describe_node_groups(groups)):
             simulation["nodes"] = groups
-            for note in notes:
-                report.note(note)
+            record.notes += notes
         else:
             flags.append(f"--nodes={groups[0]['count']}")
     return flags, simulation
@@ -443,7 +458,7 @@ def _start_cluster(
         (cluster.folder / "simulation.json").write_text(json.dumps(simulation))
         flags = [*flags, f"--simulation={cluster.folder / 'simulation.json'}"]
     try:
-        kube_up(cluster, *flags, *list_success_flags(), profile=options.profile)
+        kube_up(cluster, *flags, "--assume-success", profile=options.profile)
         wait_for_nodes(cluster)
         permit_user(cluster)
         yield
@@ -456,27 +471,24 @@ def _start_cluster(
 
 
 def run_steps(
-    report: Report,
+    record: RunRecord,
     prepared: Preparation,
-    title: str,
+    progress: Callable[[str], None],
     operator: OperatorProcess | None = None,
     log: AuditLog | None = None,
-) -> rows.Measurement | None:
-    """Adds the rows of one run, and returns as ``RunOnce`` does. Raises BenchmarkError."""
+) -> None:
+    """Raises BenchmarkError. The record then has what was measured so far."""
 
     def show_progress(text: str) -> None:
         if operator:
             operator.check()
-        report.progress(f"{title}, {text}")
+        progress(f"{record.title}, {text}")
 
     def describe_output() -> str:
         return operator.describe_output() if operator else ""
 
     plan = prepared.plan
-    for note in prepared.notes:
-        report.note(note)
-    timelines = []
-    costs = []
+    record.notes += prepared.notes
     unmatched = UnmatchedWorkloadRules(plan.file)
     pids = prepared.target.pids
     with Generator(pids) as generator:
@@ -488,37 +500,29 @@ def run_steps(
         try:
             for step in plan.steps:
                 show_progress(step.name)
-                measurement = measure(step)
-                _drop_overruled_checks(plan, step.name, measurement)
-                rows.add_rows(report, step, measurement)
-                timelines += build_step_timelines(step.name, measurement)
-                if measurement.costs:
-                    costs.append(measurement.costs)
-                    if len(plan.steps) > 1:
-                        rows.add_costs(report, step.name, measurement.costs, step.total)
+                # The observer goes on adding late events to the original.
+                measurement = deepcopy(measure(step))
                 _match_rules(unmatched, prepared.target.admin)
+                _drop_overruled_checks(plan, step.name, measurement)
+                record.measurements.append(measurement)
+                record.timelines += build_step_timelines(step.name, measurement)
         except BenchmarkError as error:
-            rows.add_guarantees(report, step, running.observer.measurement)
+            record.measurements.append(rows.Measurement(guarantees=running.observer.measurement.guarantees))
             raise _InvalidStepError(step.name, error, describe_output()) from None
         finally:
-            report.result.timelines = [running.timeline.build(running.count_states()), *timelines]
-    _judge_pods(report, plan, running.observer.pods.finish(time.perf_counter()), title)
-    if report.result.invalid:
-        return None
-    for place, check in unmatched.build_checks().items():
-        report.result.add_guarantee(place, check)
-    if costs:
-        rows.add_costs(report, "", rows.sum_costs(costs), sum(map(plan.count_copies, plan.workloads)))
+            record.timelines.insert(0, running.timeline.build(running.count_states()))
+    record.pods = running.observer.pods.finish(time.perf_counter())
+    _judge_pods(record)
+    if record.invalid:
+        return
+    record.rule_checks = unmatched.build_checks()
     if pids:
-        report.row("server: peak memory", "MiB", chart=SERVER_CHART).samples.append(
-            megabytes(pids[0], "VmHWM")
-        )
-    return measurement
+        record.server_memory = megabytes(pids[0], "VmHWM")
 
 
 def _drop_overruled_checks(plan: Plan, step: str, measurement: rows.Measurement) -> None:
     """A user whose operator writes on purpose sets a threshold for that."""
-    if {f"{step}: operator writes", f"{step}: {rows.COPY_CHANGES}"} & {each.row for each in plan.thresholds}:
+    if any(each.step == step and each.measures.counts_writes for each in plan.thresholds):
         for name in ("idle", "restart"):
             measurement.guarantees.pop(name, None)
 
@@ -532,15 +536,14 @@ def _match_rules(unmatched: UnmatchedWorkloadRules, admin: ApiEndpoint | None) -
         unmatched.observe(serializer.decode(Pod, serializer.encode(each)) for each in listed)
 
 
-def _judge_pods(report: Report, plan: Plan, health: rows.PodHealth, title: str) -> None:
+def _judge_pods(record: RunRecord) -> None:
+    health = record.pods
     if not health.watched:
         return
-    if health.broken and not plan.expects_broken_pods:
-        _invalidate(
-            report,
+    if health.broken and not record.plan.expects_broken_pods:
+        record.invalid = (
             f"{len(health.broken):,} of {len(health.watched):,} pods were broken at the end, such as {health.broken[0]}; "
-            f"{health.describe()}. If that is intended, give --expect-broken-pods",
+            f"{health.describe()}. If that is intended, give --expect-broken-pods"
         )
     elif health.restarts or health.lost_readiness:  # the median of the runs could hide them
-        report.note(f"Some pods did not stay ready in {title}; {health.describe()}.")
-    rows.add_health_rows(report, health)
+        record.notes.append(f"Some pods did not stay ready in {record.title}; {health.describe()}.")

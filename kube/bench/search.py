@@ -13,7 +13,7 @@ from math import sqrt
 
 from kube.bench.http.load import BUSY
 from kube.bench.reporting.results import RateTrial, figure, percentile
-from kube.bench.rows import WATCH_LAG, Measurement
+from kube.bench.rows import Measurement
 
 FIRST_RATE = 10.0
 LEAST_RATE = 0.5
@@ -114,10 +114,7 @@ def _find_bottleneck(measurement: Measurement, times: list[float], rank: int) ->
         return GENERATOR, "it had no time to spare", True
     if late > total / 2:
         return GENERATOR, f"it sent requests {figure(1e3 * late)} ms late (p{rank})", True
-    answers = [
-        each for name, each in measurement.times.items() if name.endswith(("latency", WATCH_LAG)) and each
-    ]
-    answer = max(percentile(each, rank) for each in answers)
+    answer = max(percentile(each, rank) for each in measurement.list_response_times())
     answered = f"a copy took {figure(1e3 * total)} ms, and a request or its event {figure(1e3 * answer)} ms (p{rank})"
     demand = measurement.server_demand
     busy = f"the server was busy for {demand:.0%} of the time"

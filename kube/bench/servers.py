@@ -11,7 +11,6 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from functools import cache
 from pathlib import Path
 
 from kube.apiserver.pki import CertificateAuthority
@@ -20,7 +19,7 @@ from kube.base.clock import SystemClock
 from kube.bench.errors import BenchmarkError
 from kube.bench.http.connection import ApiEndpoint
 from kube.bench.http.target import NAMESPACES
-from kube.bench.processes import HAS_PROC, KUBE, SERVER_PYTHON, directory, process, reserve_port
+from kube.bench.processes import HAS_PROC, KUBE, directory, process, reserve_port
 
 START_SECONDS = 300.0
 TMPFS = "/dev/shm"  # noqa: S108  # only the parent of a private directory
@@ -131,16 +130,6 @@ def kube_up(cluster: Programs, *flags: str, loop: str = "uvloop", profile: str |
         server.send_signal(signal.SIGUSR1)
         cluster.stack.callback(server.wait, START_SECONDS)
         cluster.stack.callback(server.send_signal, signal.SIGUSR2)
-
-
-@cache
-def list_success_flags() -> tuple[str, ...]:
-    """Returns the flag that lets simulated Jobs complete. The earlier release of `--against` may not have it."""
-    flag = "--assume-success"
-    if SERVER_PYTHON not in os.environ:
-        return (flag,)
-    usage = subprocess.run([*KUBE, "up", "--help"], capture_output=True, check=False).stdout  # noqa: S603  # our own command
-    return (flag,) if flag.encode() in usage else ()
 
 
 def kube_up_with_nodes(cluster: Programs, nodes: int, profile: str | None = None) -> None:

@@ -15,6 +15,7 @@ from kube.base.chance import SeededRandom
 from kube.bench import rows
 from kube.bench.definition import ACTIONS
 from kube.bench.inputs.plan import Plan
+from kube.bench.record import RunRecord, add_run
 from kube.bench.reporting.report import Report
 from kube.bench.reporting.results import RunResult, Threshold
 from kube.bench.run import run_steps
@@ -276,7 +277,9 @@ def measure_operator(fake, monkeypatch, *steps, timeout=60, on_restart=(), timer
     for after in range(32, 99, 2):
         fake.call_later(after, log, "update", "leases")
     report = Report(RunResult(benchmark="operator", rows=[]))
-    run_steps(report, prepared, "", operator, AuditLog(Path()))
+    record = RunRecord(prepared.plan, "")
+    run_steps(record, prepared, report.progress, operator, AuditLog(Path()))
+    add_run(report, record)
     return report.result
 
 

@@ -181,9 +181,9 @@ def test_both_forms_sweep_and_compare_and_leave_the_operators_flags_alone(
 @pytest.mark.parametrize(
     ("text", "row", "limit"),
     [
-        ("time until ready, p90 <= 2s", "create: copy ready p90", 2000),
-        ("objects ready >= 120/min", "create: throughput", 2),
-        ("objects ready >= 50", "create: throughput", 50),
+        ("copy ready p90 <= 2s", "create: copy ready p90", 2000),
+        ("throughput >= 120/min", "create: throughput", 2),
+        ("throughput >= 50", "create: throughput", 50),
         ("requests: failed <= 0", "requests: failed", 0),
         ("requests: patch pages/status <= 1.5", "requests: patch pages/status", 1.5),
         ("operator: peak memory <= 80MiB", "operator: peak memory", 80),
@@ -205,6 +205,7 @@ def test_a_threshold_names_its_row_in_the_documented_ways(text, row, limit):
         ({"idle": "a", "count": 1}, {}, "idle covers all copies"),
         ({"idle": "a"}, {"update": {"a": 1}, "command": ["a"]}, "--update needs"),
         ({"idle": "a"}, {"expect": ["requests: all <= 1"]}, "no such row"),
+        ({"idle": "a"}, {"expect": ["objects ready >= 1"], "command": ["a"]}, "no such row"),
         ({"idle": "a"}, {"expect": ["p99 <= 2"]}, "--expect 'p99 <= 2': .* with its unit"),
         ({"idle": "a"}, {"expect": ["p99"]}, "write a row, <= or >="),
     ],

@@ -96,6 +96,7 @@ def test_the_load_decides_which_times_are_judged(load, judged):
     for name in ("copy ready", "create latency"):
         measurement.times[name].append(1)
     rows.add_rows(report, Step(name="s", create="a", **load), measurement)
+    rows.add_notes(report, Step(name="s", create="a", **load), measurement)
     assert [row.name for row in report.result.rows if not row.is_detail] == [
         "s: throughput",
         *(f"s: {each} max" for each in judged),

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 
 import httptools
 
+from kube.api.protobuf import json_to_protobuf
 from kube.bench.errors import BenchmarkError
 
 TIMEOUT = 60.0
@@ -89,8 +90,6 @@ class ApiEndpoint:
         if not isinstance(content, bytes):
             content = json.dumps(body, separators=(",", ":")).encode()
         if content and content_type == PROTOBUF:
-            from kube.api.protobuf import json_to_protobuf  # noqa: PLC0415  # older checkouts lack it
-
             content = json_to_protobuf(content)
         if content:
             headers += [("Content-Type", content_type), ("Content-Length", str(len(content)))]

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from kube.base.clock import SystemClock
 from kube.bench.errors import BenchmarkError
 from kube.bench.http.connection import ApiEndpoint
-from kube.bench.http.target import record_server
+from kube.bench.http.target import describe_server
 from kube.bench.reporting import busy
 from kube.bench.reporting.report import Report
 from kube.client.errors import KubeconfigError
@@ -63,7 +63,9 @@ def _authenticate(connection: Connection) -> ApiEndpoint:
 
 def record_borrowed_server(report: Report, endpoint: ApiEndpoint) -> None:
     url = urlsplit(endpoint.url)
-    record_server(report, endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}")
+    report.result.server = describe_server(
+        endpoint, f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path}"
+    )
     if is_loopback(endpoint.url):
         report.meter.exclude(busy.find_cluster_processes(url.port or 443))
 

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from kube.bench.http.connection import ApiEndpoint
-from kube.bench.reporting.report import Report
 
 NAMESPACES = "/api/v1/namespaces"
 RUN_LABEL = "bench.kube-actors.dev/run"
@@ -56,7 +55,7 @@ def build_target(endpoint: ApiEndpoint, namespace: str | None, pids: tuple[int, 
     return RunTarget(endpoint, namespace or run_id, pids, guest_id=run_id if namespace else "")
 
 
-def record_server(report: Report, endpoint: ApiEndpoint, address: str) -> None:
+def describe_server(endpoint: ApiEndpoint, address: str) -> dict[str, str]:
     found = endpoint.call("GET", "/version", allowed=403)
     version = found.get("gitVersion") if isinstance(found, dict) else None
-    report.result.server = {"address": address, "version": version or "unknown"}
+    return {"address": address, "version": version or "unknown"}

@@ -15,7 +15,6 @@ from kube.base import text
 from kube.bench.errors import BenchmarkError
 from kube.bench.reporting import busy
 from kube.bench.reporting.results import (
-    EARLIER_ROW_NAMES,
     GENERATOR_CHART,
     PERCENTILES,
     SERVER_CHART,
@@ -89,12 +88,15 @@ def _correct_labels(result: RunResult) -> RunResult:
 
 def _rename_operator_rows(result: RunResult) -> None:
     """Up to 0.11.0, `kube bench operator` had names, definitions and defaults of its own."""
+    names = {"objects ready": "create: throughput"}
+    for column in ("p50", "p90", "p95", "p99", "max"):
+        names[f"time until ready, {column}"] = f"create: copy ready {column}"
     for row in result.rows:
-        row.name = EARLIER_ROW_NAMES.get(row.name, row.name)
+        row.name = names.get(row.name, row.name)
         if row.name.startswith(("create: ", "server: ")) and row.name != "create: throughput":
             row.definition -= 1
     for each in result.thresholds:
-        each.row = EARLIER_ROW_NAMES.get(each.row, each.row)
+        each.row = names.get(each.row, each.row)
     result.rows = [row for row in result.rows if row.name != "cluster: load"]
     result.settings.pop("workload", None)
     if result.settings.get("nodes") == 3:

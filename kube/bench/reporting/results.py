@@ -11,6 +11,7 @@ from typing import Annotated, Any, Literal
 from msgspec import Meta, Struct
 
 from kube.base.spelling import find_nearest_name
+from kube.base.text import escape_for_terminal
 
 Finite = Annotated[float, Meta(gt=-1e300, lt=1e300)]
 GENERATOR_CHART = "The load generator"
@@ -20,10 +21,6 @@ PERCENTILES = "Percentiles"
 """The chart of rows that the report draws as distributions instead of bars."""
 POD_HEALTH = "pods"
 """The prefix of the rows about the pods of a whole run."""
-EARLIER_ROW_NAMES = {"objects ready": "create: throughput"} | {
-    f"time until ready, {each}": f"create: copy ready {each}" for each in ("p50", "p90", "p95", "p99", "max")
-}
-"""The names that `kube bench operator` has in stored results, and accepts in thresholds."""
 RANKS = (0, 10, 20, 30, 40, 50, 60, 70, 80, 85, 90, 93, 95, 97, 98, 99, 99.5, 99.8, 99.9)
 """The percentiles that describe a distribution."""
 
@@ -237,8 +234,6 @@ def percentile(values: Sequence[float], rank: int) -> float:
 
 
 def as_text(table: list[list[str]]) -> str:
-    from kube.base.text import escape_for_terminal  # noqa: PLC0415  # --against imports this module beside a release that lacks it
-
     table = [[escape_for_terminal(cell) for cell in row] for row in table]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     return "\n".join(

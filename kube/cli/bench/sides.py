@@ -3,6 +3,7 @@
 import re
 import shlex
 import shutil
+import subprocess
 import sys
 from argparse import Namespace
 from collections.abc import Callable
@@ -19,6 +20,8 @@ from kube.cli.errors import CommandError
 
 SWITCHES = ("--yes", "--expect-broken-pods", "-h", "--help")
 """The options of `kube bench run` that take no value."""
+OLDEST_RELEASE = (0, 12, 0)
+"""The benchmarks import the other side's modules, and pass options to its `kube up`."""
 
 
 class Side(NamedTuple):
@@ -210,7 +213,24 @@ def python_of(folder: Path) -> str:
     """Returns the interpreter of a virtual environment or checkout. Raises UsageError."""
     for place in (".venv/bin", "bin", ".venv/Scripts", "Scripts"):
         if found := shutil.which("python", path=folder.absolute() / place):
+            _check_release(found)
             return found
     raise click.UsageError(
         f"{folder} is neither a virtual environment nor a checkout with a .venv (make install)"
     )
+
+
+def _check_release(python: str) -> None:
+    # The metadata of an editable installation keeps the version that the checkout had when it was installed.
+    command = [python, "-P", "-c", "from kube.base.version import VERSION; print(VERSION)"]
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603  # the user chose it
+    except OSError as error:
+        raise click.UsageError(f"cannot run {python}: {error.strerror}") from None
+    version = done.stdout.strip()
+    if tuple(map(int, re.findall(r"\d+", version))) < OLDEST_RELEASE:
+        raise click.UsageError(
+            f"--against needs kube-actors {'.'.join(map(str, OLDEST_RELEASE))} or later, but {python} has "
+            f"{version or 'an earlier one or none'}. To compare with an earlier release, run its own kube bench, "
+            "and give both results to kube bench compare"
+        )

@@ -236,7 +236,8 @@ def test_two_contexts_of_one_kubeconfig_alternate(measured):
 @needs.file_modes
 def test_another_checkout_is_also_compared_by_its_total_processor_time(measured):
     Path("bin").mkdir()
-    Path("bin/python").touch(0o755)
+    Path("bin/python").write_text("#!/bin/sh\necho 0.12.0\n")
+    Path("bin/python").chmod(0o755)
     command.main(["store/raft", "--against=.", "--turns=1"])
     assert measured == [[], []]
     assert compare.read(RESULTS / "store-raft.json").rows[1].name == "processor time of the whole run"
