@@ -37,7 +37,6 @@ BESIDE = {
     "kube/apiserver/endpoints/pods": "tests/apiserver/endpoints",
     "kube/cel/interpreter": "tests/cel",
     "kube/cel/syntax": "tests/cel",
-    "kube/cli/token": "tests/cli/join",
     "kube/client/classes": "tests/sdk",
     "kube/cri/programs/hook/startup": "tests/cri/programs",
     "kube/kubelet/objects": "tests/actors/node/kubelet",

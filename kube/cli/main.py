@@ -63,10 +63,10 @@ COMMANDS: Final = {
     "image": ("kube.cli.image", "Pull, list, remove and import container images for real nodes."),
     "program": ("kube.cli.program", "Run an application or a coroutine function as a container's command."),
     "token": (
-        "kube.cli.token.command",
+        "kube.cli.token",
         "Create, list and delete the tokens that machines use to join a cluster.",
     ),
-    "join": ("kube.cli.join.command", "Make this machine a node of a cluster that runs elsewhere."),
+    "join": ("kube.cli.join", "Make this machine a node of a cluster that runs elsewhere."),
     "store": ("kube.cli.store", "Run and back up a standalone store."),
     "scheduler": ("kube.cli.components.scheduler", "Run a standalone scheduler against an API server."),
     "controller-manager": (

@@ -10,7 +10,7 @@ from kube.apimachinery.serializer import enc_hook
 from kube.base.clock import AdvanceableClock, Clock
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.kubelet.config import KubeletConfig
 from kube.snapshots import store as stores
 from kube.snapshots.contents import InheritedClusterSettings

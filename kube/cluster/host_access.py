@@ -19,7 +19,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.server import ListenError
 from kube.client.interface import Transport
 from kube.cluster.config import RUNTIMES, ClusterConfig
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.cri.interface import RuntimeUnavailableError
 
 _COMPONENT: Final = "service-controller"

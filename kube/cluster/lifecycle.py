@@ -34,7 +34,7 @@ from kube.cluster.health.monitor import HealthMonitor
 from kube.cluster.lease_renewals import LeaseRenewalSkipper
 from kube.cluster.membership.membership import Membership
 from kube.cluster.membership.registration import register_control_plane_instance
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.cluster.plan import ClusterExtensions, ClusterPlan
 from kube.cluster.readiness import is_leader_election_request, wait_until_usable
 from kube.cluster.running import RunningCluster

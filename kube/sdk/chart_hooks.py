@@ -13,6 +13,7 @@ from kube.api.types.core_v1 import ComponentStatus
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.base.logging import USER, get_logger
+from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 from kube.sdk.client import Client
 from kube.sdk.exports import get_map
@@ -69,7 +70,7 @@ async def _run_hooks(client: Client, hooks: Sequence[ManifestItem], apply: Apply
 
 
 def _is_remote(client: Client) -> bool:
-    return hasattr(client.transport, "get_raw")
+    return isinstance(client.transport, HTTPTransport)
 
 
 def _mark_pods(job: ManifestItem) -> ManifestItem:

@@ -19,6 +19,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.meta.v1 import APIResource, APIResourceList
 from kube.base.private_files import private_temporary_directory
 from kube.base.process.forks import close_in_forks
+from kube.client.http.transport import HTTPTransport
 from kube.sdk.discovery import discover_resources
 from kube.sdk.exports import Tree
 
@@ -96,7 +97,7 @@ class ServedApi(NamedTuple):
 
 async def read_served_api(client: Any) -> ServedApi:
     """``client`` is a ``Client``. In process, it shares the server's table. Raises ApiError."""
-    if not hasattr(client.transport, "get_raw"):
+    if not isinstance(client.transport, HTTPTransport):
         return ServedApi(client.resources.copy(), await client.version())
     table = ResourceTable(())
     await discover_resources(client.transport, table)

@@ -13,6 +13,7 @@ from tests.testing.existing.project import build, build_workload
 
 pytestmark = [pytest.mark.long, needs.signals]
 KEY = "kube-actors.dev/simulated"
+NO_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers"
 SIMULATION = """
 nodes: [{name: web, count: 2, zones: [a, b]}, {name: db, capacity: {cpu: 2}}]
 pods: [{image: web, script: {logs: scripted}}]
@@ -66,6 +67,51 @@ def test_the_nodes_of_a_file_run_its_scripts_and_failures_and_are_removed(plane,
         client.delete("daemonset/web")
     assert list_names(client, "nodes") + list_names(client, "pods") == []
     assert not client.list("leases", namespace="kube-node-lease")
+
+
+def test_host_network_pods_of_a_fleet_and_a_single_node_leave_a_service_its_real_pod(plane, tmp_path):
+    client = plane.client
+
+    def create_pod(node):
+        spec = {"nodeName": node, "hostNetwork": True, "containers": [{"name": "a", "image": "a"}]}
+        pod = build("Pod", node, spec=spec)
+        pod["metadata"] |= {
+            "labels": {"app": "exporter"},
+            "annotations": {"sim.kube-actors.dev/logs": "hello"},
+        }
+        client.create(pod)
+
+    client.create(
+        build("Service", "exporter", spec={"selector": {"app": "exporter"}, "ports": [{"port": 9100}]})
+    )
+    client.create(build("Node", "real"))
+    create_pod("real")
+    client.patch(
+        "pod/real", {"status": {"podIP": "192.0.2.7", "podIPs": [{"ip": "192.0.2.7"}]}}, subresource="status"
+    )
+    names = ("simulated-0", "simulated-1", "single")
+    with (
+        running_kubelet(plane.path, tmp_path, "--nodes=2"),
+        running_kubelet(plane.path, tmp_path, "--node-name=single"),
+    ):
+        for name in names:
+            create_pod(name)
+        addresses = {client.wait_for("pod", name, timeout=READY).status.pod_ip for name in names}
+        assert [each.startswith("127.") for each in addresses] == [False] * 3
+        addresses.add("192.0.2.7")
+        [found] = client.list("endpointslices", label_selector="kubernetes.io/service-name=exporter")
+        client.wait_for(
+            found, lambda it: {each.addresses[0] for each in it.endpoints} == addresses, timeout=READY
+        )
+        for name in names:
+            node = client.get("node", name)
+            assert node.status.node_info.kubelet_version == client.version()["gitVersion"]
+            assert (NO_LOAD_BALANCERS in node.metadata.labels) == plane.is_real
+            assert client.logs(name) == "hello\n"
+    for name in ("real", "single"):
+        client.delete("pod", name, grace_period_seconds=0)
+    client.delete("service/exporter")
+    client.delete_collection("nodes")
 
 
 def test_nodes_beside_others_are_tainted_on_kubernetes_and_never_replace_them(plane, tmp_path):

@@ -17,8 +17,8 @@ from msgspec.structs import replace
 from kube import Client
 from kube.api.types.certificates_v1 import CertificateSigningRequest, CertificateSigningRequestCondition
 from kube.base.chance import SeededRandom
-from kube.cli.token.join_objects import build_bootstrap_objects, build_token_secret
-from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.cluster.nodes.join.objects import build_bootstrap_objects, build_token_secret
+from kube.cluster.nodes.join.token import JoinToken, ca_cert_hashes
 from tests.e2e.harness import READY, REPOSITORY
 from tests.real_apiserver import RealAPIServer, real_apiserver
 
@@ -131,7 +131,7 @@ async def test_the_components_run_workloads_without_a_refused_request(
             namespace="kube-public",
             timeout=None,
         )
-        start("join", server.url, "--token", token, "--node-name=two", "--port=0")
+        start("join", server.url, "--token", token, "--node-name=two", "--port=0", "--no-taint")
         for name in ("one", "two"):
             await approve_serving_certificate(admin, name)
 

@@ -35,6 +35,8 @@ PARTS = (
     ),
     *(
         "kube.cluster.membership.peers",
+        "kube.cluster.nodes.control_plane",
+        "kube.cluster.nodes.join",
         "kube.controllers.cronjob",
         "kube.controllers.statefulset",
         "kube.cri.programs.preflight",

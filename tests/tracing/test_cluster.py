@@ -12,12 +12,12 @@ from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.core_v1 import Node
 from kube.base.clock import SystemClock
-from kube.cli.components.component import create_cause_factory
-from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.kubeconfig import write
+from kube.cluster.nodes.standalone import start_node
 from kube.kubelet.config import KubeletConfig
 from kube.tracing.configuration import build_always_sample_options
+from kube.tracing.standalone import create_cause_factory
 from tests.e2e.harness import REPOSITORY, Kubectl, kubectls, missing
 from tests.tracing.collector import Collector, Span
 

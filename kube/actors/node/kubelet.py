@@ -70,8 +70,6 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
     """
 
     mailbox = MailboxSpec(capacity=256, overflow=Overflow.CLOSE)
-    fallback_pod_cidr = ""
-    """The range of a simulated node whose control plane allocates none. It is not written to the Node."""
 
     def __init__(
         self,
@@ -106,8 +104,8 @@ class Kubelet(Actor[ListWatchResultMessage | CompareState | WaitRegistered]):
         self._heartbeat = NodeHeartbeat(state, self._client, self, rng, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
-        if self.fallback_pod_cidr:
-            self.call_later(_POD_CIDR_WAIT_SECONDS, lambda: self._set_pod_cidr(self.fallback_pod_cidr))
+        if state.fallback_pod_cidr:
+            self.call_later(_POD_CIDR_WAIT_SECONDS, lambda: self._set_pod_cidr(state.fallback_pod_cidr))
         for runtime in state.runtimes:
             runtime.listen(self._on_container_event)
         state.helper.start(self)

@@ -125,6 +125,11 @@ class KubeletApi:
         )
         self._tasks.start(renewing, name="certificate")
 
+    def use_certificate(self, credential: Credential) -> None:
+        """Serves new connections with this certificate, until the one that ``serve`` requests replaces it."""
+        pair = credential.client_certificate_data, credential.client_key_data
+        pem.load_cert_chain_from_pem(self._tls, *(part.encode() for part in pair))
+
     def register_certificate_ttl_metric(self, kind: str, current: Callable[[], Credential]) -> None:
         """Registers the metric for the seconds until a certificate expires. ``kind`` is "client" or "server",
         as in upstream's metrics.
@@ -146,8 +151,7 @@ class KubeletApi:
 
     def _install_certificate(self, credential: Credential) -> None:
         """Installs a serving certificate for new connections."""
-        pair = credential.client_certificate_data, credential.client_key_data
-        pem.load_cert_chain_from_pem(self._tls, *(part.encode() for part in pair))
+        self.use_certificate(credential)
         self._serving = credential
         self.certified.set()
 

@@ -13,9 +13,7 @@ import click
 from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.errors import ApiError
 from kube.base import logging
-from kube.base.cause import CauseFactory
-from kube.base.chance import SeededRandom
-from kube.base.clock import Clock, SystemClock
+from kube.base.clock import SystemClock
 from kube.base.metrics import Metrics
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import SERVER, log_level_option
@@ -28,6 +26,7 @@ from kube.client.kubeconfig import kubeconfig as files
 from kube.client.kubeconfig.connection import Connection
 from kube.client.kubeconfig.reloading import KubeconfigCredentials, follow_credentials
 from kube.tracing.options import TracingOptions
+from kube.tracing.standalone import create_cause_factory
 
 Say = Callable[[str], None]
 Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[None]]
@@ -135,16 +134,3 @@ def load_connection(path: Path | None) -> tuple[Connection, KubeconfigCredential
         return connection, follow_credentials(config, None, connection)
     except errors.KubeconfigError as error:
         raise error_with_path(path, error) from None
-
-
-def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> CauseFactory:
-    """Returns the factory that creates a standalone component's trace contexts. If tracing is on, spans are
-    exported until ``stack`` is closed.
-    """
-    if options is None:
-        return CauseFactory()
-    from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # lazy import: tracing is rarely enabled
-
-    traces = ClusterTracing(options, clock, SeededRandom.system(), Metrics())
-    stack.push_async_callback(traces.aclose)
-    return traces.causes

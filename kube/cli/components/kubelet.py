@@ -1,7 +1,7 @@
 """``kube kubelet``: runs one node, or many simulated ones, against any API server."""
 
 from collections.abc import Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
@@ -9,20 +9,28 @@ import click
 from msgspec.structs import replace
 
 from kube.actors.runtime.system import ActorSystem
-from kube.api.types.core_v1 import Node
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apimachinery.errors import ApiError
-from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cli_options, run_component
-from kube.cli.components.fleet import Fleet
-from kube.cli.components.node import lock_node_directory, start_node
-from kube.cli.components.simulated_node import SIMULATED_KEY, ControlPlane
+from kube.cli.components.component import (
+    RUNNING_MESSAGE,
+    Say,
+    Start,
+    add_component_cli_options,
+    run_component,
+)
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.flags.options import add_image_registry_options, port_option, runtime_option
+from kube.cli.flags.options import (
+    add_image_registry_options,
+    image_directory,
+    port_option,
+    runtime_option,
+    taint_option,
+)
 from kube.cli.flags.programs import add_image_rule_options, assume_success_option, load_image_rules
 from kube.client.http.transport import HTTPTransport
-from kube.client.typed import TypedClient
-from kube.cluster.ownership.node_owner import OWNER
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.fleet import Fleet
+from kube.cluster.nodes.standalone import lock_node_directory, start_node
 from kube.cri.registries import RegistrySettings
 from kube.cri.runtimes import SIMULATED
 from kube.kubelet.config import KubeletConfig
@@ -49,11 +57,7 @@ _PREFIX: Final = "simulated"
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A YAML file that says what simulated nodes and pods do. If it defines nodes, leave out --nodes.",
 )
-@click.option(
-    "--taint/--no-taint",
-    default=None,
-    help=f"Give simulated nodes the taint {SIMULATED_KEY}=true:NoSchedule.  [default: on a real Kubernetes that has other nodes]",
-)
+@taint_option
 @click.option("--node-ip", default="127.0.0.1", show_default=True, help="The address to register.")
 @port_option
 @runtime_option
@@ -111,7 +115,7 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
                 on_ready=lambda: say("is ready at"),
             )
 
-        run_component(
+        _run_nodes(
             f"fleet of {len(configs)} simulated node{'s' if len(configs) > 1 else ''}",
             kubeconfig,
             log_level,
@@ -128,8 +132,6 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
         config = KubeletConfig(
             node_name=node_name, node_ip=node_ip, runtime=runtime or "", static_pod_path=pod_manifest_path
         )
-        if is_simulated or taint:
-            config = await _protect_real_workloads(transport, config, taint=taint)
         folder = None if data_dir is None else lock_node_directory(data_dir, node_name, stack)
         await start_node(
             system,
@@ -141,24 +143,19 @@ def kubelet(  # noqa: PLR0917  # click passes the options as keyword arguments
             rules=rules,
             registries=registries,
             assume_success=assume_success,
+            taint=taint,
+            image_dir=image_directory(),
         )
         say(RUNNING_MESSAGE)
 
-    run_component(f"node {node_name}", kubeconfig, log_level, start)
+    _run_nodes(f"node {node_name}", kubeconfig, log_level, start)
 
 
-async def _protect_real_workloads(
-    transport: HTTPTransport, config: KubeletConfig, *, taint: bool | None
-) -> KubeletConfig:
-    client, name = TypedClient(transport), config.node_name
-    plane = await ControlPlane.identify(transport)
-    with suppress(ApiError):
-        node = await client.get(Node, name)
-        if plane.is_real and OWNER not in node.metadata.annotations:
-            raise CommandError(
-                f"the cluster has a node {name} already, whose pods would be simulated: choose another --node-name"
-            )
-    return replace(config, taints=await plane.choose_taints(client, (name,), wanted=taint))
+def _run_nodes(what: str, kubeconfig: Path | None, log_level: str, start: Start) -> None:
+    try:
+        run_component(what, kubeconfig, log_level, start)
+    except NodeError as error:
+        raise CommandError(str(error)) from None
 
 
 def _read_script(path: Path) -> ClusterScript:

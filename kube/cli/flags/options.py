@@ -43,6 +43,12 @@ port_option: Final = click.option(
     help="The port of the kubelet's server, through which the API server reaches the pods.  "
     "[default: 10250, or a free one if that is in use]",
 )
+taint_option: Final = click.option(
+    "--taint/--no-taint",
+    default=None,
+    help="Give simulated nodes the taint kube-actors.dev/simulated=true:NoSchedule.  "
+    "[default: on a real Kubernetes that has other nodes]",
+)
 runtime_option: Final = click.option(
     "--runtime",
     type=click.Choice(RUNTIMES),

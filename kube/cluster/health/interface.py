@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kube.actors.runtime.system import ActorSystem
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import ClusterConfig
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.store.kv import Store
 
 if TYPE_CHECKING:

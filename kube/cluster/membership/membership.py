@@ -12,7 +12,7 @@ from kube.base.on_demand import LazyModule
 from kube.client.typed import TypedClient
 from kube.cluster.config import ClusterConfig
 from kube.cluster.membership.registration import Registration
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.cluster.start import StartupTaskRunner
 from kube.kubelet.config import KubeletConfig
 from kube.store.errors import StoreError

@@ -10,7 +10,7 @@ from kube.base.clock import Clock
 from kube.base.logging import USER, get_logger
 from kube.base.unpatched import asyncio
 from kube.cluster.membership.restart import RestartCleanup
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.cluster.ownership.control_planes import (
     IN_STORE_PROCESS,
     ControlPlaneRegistration,

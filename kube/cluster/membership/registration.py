@@ -20,7 +20,7 @@ from kube.base.clock import Clock
 from kube.base.process.pids import unique_process_id
 from kube.client.typed import TypedClient
 from kube.cluster.config import ClusterConfig
-from kube.cluster.nodes import list_with_retry
+from kube.cluster.nodes.in_process import list_with_retry
 from kube.cluster.ownership.control_planes import (
     DIRECTORY_PLACE_PREFIX,
     IN_STORE_PROCESS,

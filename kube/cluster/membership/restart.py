@@ -30,7 +30,7 @@ from kube.base.logging import USER, get_logger
 from kube.client.typed import TypedClient
 from kube.cluster.membership.registration import Registration
 from kube.cluster.membership.stored_nodes import StoredNodes
-from kube.cluster.nodes import list_with_retry
+from kube.cluster.nodes.in_process import list_with_retry
 from kube.cluster.out_of_service import return_to_service
 from kube.cluster.ownership import stale_status
 from kube.cluster.ownership.node_owner import OWNER

@@ -86,6 +86,8 @@ class NodeState:
         attacher: VolumeAttacher | None = None,
         explain_missing_program: Callable[[str], Awaitable[str]] | None = None,
         first_range: str = "",
+        fallback_pod_cidr: str = "",
+        host_network_ip: str = "",
         renewals: SkippedRenewals | None = None,
     ) -> None:
         self.config = config
@@ -107,6 +109,10 @@ class NodeState:
         """The pod CIDR for the Node's first registration, or "". It is used only once, because another node
         may take the CIDR later.
         """
+        self.fallback_pod_cidr = fallback_pod_cidr
+        """The range of a simulated node whose control plane allocates none. It is not written to the Node."""
+        self.host_network_ip = host_network_ip or config.node_ip
+        """The address in the status of a hostNetwork pod."""
         self.simulation = simulation
         """Provides the annotations that control simulated pods."""
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None

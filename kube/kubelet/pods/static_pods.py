@@ -131,7 +131,9 @@ class StaticPodManager:
         running = self._running.get(_pod_key(mirror))
         if running is None:
             # A node copied from a real cluster (``described``) has no manifests, so it keeps its mirror pods.
-            is_kept = self._state.config.described is not None or is_in_process_component(mirror)
+            config = self._state.config
+            is_copy = config.described is not None and not config.static_pod_path
+            is_kept = is_copy or is_in_process_component(mirror)
             if not gone and (not is_kept or mirror.metadata.deletion_timestamp):
                 self._host.start(self._delete_mirror_pod(mirror), "delete mirror pod")
             return

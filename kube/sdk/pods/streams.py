@@ -58,7 +58,8 @@ async def run_command(
 class LogLines(AsyncGenerator[str]):
     """The lines of a log, without line breaks. A real generator would end when a timeout cancels a read."""
 
-    # Frameworks choose how to stream a value with inspect.isasyncgen, which calls isinstance.
+    # Quart streams a view's result only if inspect.isasyncgen accepts it. That calls isinstance with a type that
+    # can't be subclassed, and a real generator that wraps this object would end at a timeout too.
     __class__: Any = AsyncGeneratorType
 
     def __init__(self, chunks: AsyncGenerator[bytes], pending: PendingCalls) -> None:

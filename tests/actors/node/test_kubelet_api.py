@@ -17,8 +17,8 @@ from kube.api.types.core_v1 import Container, ExecAction, Node, Pod, PodSpec, Pr
 from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, PolicyRule, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.endpoints.pods import remote_ports
-from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
+from kube.cluster.nodes.standalone import start_node
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.status import build_initial_node
 from kube.kubelet.server.streams import KubeletServer

@@ -9,8 +9,8 @@ from kube import ApiError, Cluster, ImageRule
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Pod
 from kube.api.types.node_v1 import RuntimeClass
-from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
+from kube.cluster.nodes.standalone import start_node
 from kube.cri.simulated.behaviour import PROGRAM_ID_PREFIX
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords

@@ -9,8 +9,8 @@ import pytest
 
 from kube import Cluster, ConfigurationError, ImageRule, KubeletConfig, write_kubeconfig
 from kube.actors import ActorSystem
-from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
+from kube.cluster.nodes.standalone import start_node
 from kube.cluster.programs import ClusterPrograms
 from tests.cri.programs.workloads import wait_for_message
 from tests.e2e.harness import first_kubectl

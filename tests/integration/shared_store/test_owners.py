@@ -12,9 +12,9 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.helpers.pods import is_pod_ready
 from kube.base.clock import SystemClock
-from kube.cli.components.node import start_node
-from kube.cli.errors import CommandError
 from kube.client.http.transport import HTTPTransport
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.standalone import start_node
 from kube.cluster.ownership.control_planes import LIVENESS_KEY_PREFIX
 from kube.cluster.ownership.node_owner import OWNER
 from kube.cri.programs.rule_syntax import build_rules
@@ -194,7 +194,7 @@ async def test_a_standalone_node_shares_its_name_with_no_other_process():
     nodes = [KubeletConfig(node_name="own", node_lease_duration_seconds=4)]
     async with Cluster(nodes=nodes, listen=LISTEN) as cluster, run_standalone_node(cluster):
         for name in ("a", "own"):
-            with pytest.raises(CommandError, match=f"the node {name} runs in another process"):
+            with pytest.raises(NodeError, match=f"the node {name} runs in another process"):
                 async with run_standalone_node(cluster, name):
                     pass
         with pytest.raises(ConfigurationError, match="the node a runs in another process"):

@@ -8,11 +8,12 @@ from kube import Cluster
 from kube.api.types.core_v1 import ConfigMap, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
-from kube.cli.errors import CommandError
-from kube.cli.join.process import JoinOptions, run_joined_node
-from kube.cli.token import calls as token_calls
+from kube.cli.flags.options import image_directory
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join import token_calls
+from kube.cluster.nodes.join.joined_node import JoinOptions, run_joined_node
 from tests.cri.gate import refuse
 
 POD = """
@@ -44,7 +45,17 @@ async def test_containers_keep_running_across_a_restart(
             )
         ).token
         await transport.aclose()
-        node = JoinOptions(cluster.url, token, "far", None, 0, tmp_path, "oci", keep_containers=True)
+        node = JoinOptions(
+            cluster.url,
+            token,
+            "far",
+            None,
+            0,
+            tmp_path,
+            "oci",
+            keep_containers=True,
+            image_dir=image_directory(),
+        )
         settings = ConfigMap(metadata=ObjectMeta(name="settings"), data={"color": "red"})
         await client.create(settings)
         try:
@@ -53,7 +64,7 @@ async def test_containers_keep_running_across_a_restart(
                 first = await client.wait_for(
                     Pod, "web", lambda pod: pod.status.phase == "Running", timeout=30
                 )
-        except CommandError as error:
+        except NodeError as error:
             refuse(error)
         await client.patch(ConfigMap, "settings", {"data": {"color": "blue"}})
         async with run_joined_node(node._replace(keep_containers=False)):

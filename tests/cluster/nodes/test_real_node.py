@@ -7,7 +7,7 @@ import pytest
 if sys.platform != "linux":
     pytest.skip("real nodes need Linux", allow_module_level=True)
 
-from kube.cli.components.real_node import guess_cluster_cidr
+from kube.cluster.nodes.real_node import guess_cluster_cidr
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from kube.api.types.rbac_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.version import KUBERNETES_GIT_VERSION
-from kube.cli.token.join_token import JoinToken
+from kube.cluster.nodes.join.token import JoinToken
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNED_KEY
 
 RBAC: Final = "rbac.authorization.k8s.io"

@@ -1,5 +1,6 @@
 """``kube join``: adds this machine as a node to a cluster that runs elsewhere."""
 
+import asyncio
 import socket
 from pathlib import Path
 from typing import Any, Final
@@ -9,14 +10,22 @@ import click
 from kube.base import logging
 from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY
-from kube.cli.flags.options import add_image_registry_options, log_level_option, port_option, runtime_option
+from kube.cli.flags.options import (
+    add_image_registry_options,
+    image_directory,
+    log_level_option,
+    port_option,
+    runtime_option,
+    taint_option,
+)
 from kube.cli.flags.programs import add_image_rule_options, load_image_rules
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
-from kube.cli.join.process import JoinOptions, run_node_until_stopped
-from kube.cli.runner import exit_on_ctrl_c, run
-from kube.cli.token.join_token import JoinToken
+from kube.cli.runner import exit_on_ctrl_c, install_stop_handlers, run, run_until_stopped
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.connection import normalize_server_url
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join.joined_node import JoinOptions, run_joined_node
+from kube.cluster.nodes.join.token import JoinToken
 from kube.cri.registries import RegistrySettings
 
 FOLDER: Final = Path("~/.kube/kube-actors-nodes")
@@ -41,6 +50,7 @@ API_PORT: Final = 6443
     help="The address at which the API server reaches this machine.  [default: the local address of the "
     "connection to HOST]",
 )
+@taint_option
 @port_option
 @runtime_option
 @add_image_registry_options
@@ -64,6 +74,7 @@ def join(  # noqa: PLR0917  # click passes the options as keyword arguments
     ca_cert_hash: str,
     node_name: str | None,
     node_ip: str | None,
+    taint: bool | None,
     port: int | None,
     runtime: str | None,
     plain_http: tuple[str, ...],
@@ -105,8 +116,21 @@ def join(  # noqa: PLR0917  # click passes the options as keyword arguments
         rules=load_image_rules(programs, programs_file),
         registries=RegistrySettings.from_options(plain_http, registry_mirrors),
         tracing=load_tracing_options(traces["tracing_config_file"], traces["tracing_endpoint"]),
+        image_dir=image_directory(),
+        taint=taint,
     )
-    run(run_node_until_stopped(wanted))
+    try:
+        run(_run_node_until_stopped(wanted))
+    except NodeError as error:
+        raise CommandError(str(error)) from None
+
+
+async def _run_node_until_stopped(wanted: JoinOptions) -> None:
+    stopped = asyncio.Event()
+    install_stop_handlers(stopped.set)
+    async with run_joined_node(wanted) as system:
+        click.echo(f"The node {wanted.name} has joined the cluster at {wanted.server}")
+        await run_until_stopped(stopped, system.wait())
 
 
 def with_default_port(server: str) -> str:

@@ -7,7 +7,7 @@ import pytest
 
 from kube import Cluster, ConfigurationError, KubeletConfig
 from kube.api.types.apps_v1 import ReplicaSet
-from kube.cluster.nodes import ClusterNodes
+from kube.cluster.nodes.in_process import ClusterNodes
 from kube.cluster.out_of_service import take_out_of_service
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.cluster.ownership.node_owner import OWNER, SILENCE_SECONDS, describe_owner

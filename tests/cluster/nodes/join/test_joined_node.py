@@ -14,15 +14,15 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.cli.errors import CommandError
-from kube.cli.join.node_identity import FILE, NodeIdentity
-from kube.cli.join.process import JoinOptions, run_joined_node
-from kube.cli.token import calls as token_calls
-from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from kube.client.certificates import validity_period
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join import token_calls
+from kube.cluster.nodes.join.identity import FILE, NodeIdentity
+from kube.cluster.nodes.join.joined_node import JoinOptions, run_joined_node
+from kube.cluster.nodes.join.token import JoinToken, ca_cert_hashes
 from kube.cri.programs.rule_syntax import parse_rule_shorthand
 
 HASH = f"sha256:{'0123456789abcdef' * 4}"
@@ -47,10 +47,10 @@ class Admin:
         return JoinOptions(server or self.cluster.url, token, name, None, 0, self.folder / name)
 
     async def refusal(self, token: JoinToken | None, name: str = "other", server: str = "") -> str:
-        with pytest.raises(CommandError) as refused:
+        with pytest.raises(NodeError) as refused:
             async with run_joined_node(self.joining(token, name, server)):
                 pass
-        return refused.value.message
+        return str(refused.value)
 
 
 @pytest.fixture
@@ -103,7 +103,7 @@ async def test_each_fault_has_its_message(admin: Admin):
     async with asyncio.timeout(10):
         while "has expired or was deleted" not in await admin.refusal(token):
             pass
-    with pytest.raises(CommandError, match="there is no token"):
+    with pytest.raises(NodeError, match="there is no token"):
         await token_calls.delete_tokens(admin.client, [token.id])
 
 

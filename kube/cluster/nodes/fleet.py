@@ -8,32 +8,27 @@ from msgspec.structs import replace
 
 from kube.actors.node.failures import NodeFailureInjector
 from kube.actors.node.kubelet_api import KubeletApi
-from kube.actors.node.machine import KubeletNode, SimulatedNodes
+from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.coordination_v1 import Lease
-from kube.api.types.core_v1 import Node, NodeAddress, NodeStatus, Pod
+from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError, ConflictError, NotFoundError, bad_request
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions
 from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
-from kube.apiserver.pki import CertificateAuthority
-from kube.base.chance import SeededRandom
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.unpatched import asyncio
-from kube.cli.components.node import start_kubelet_api_listener
-from kube.cli.components.simulated_node import SIMULATED_KEY, ControlPlane, StandaloneSimulatedNode
-from kube.cli.errors import CommandError
-from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.http.transport import HTTPTransport
-from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
+from kube.cluster.nodes.assembly import assemble_nodes, choose_failure_rng
+from kube.cluster.nodes.control_plane import SIMULATED_KEY, ControlPlane, add_taint
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.standalone import start_kubelet_api_listener
 from kube.cluster.ownership import node_owner
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
-from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.simulated.cluster_script import ClusterScript
-from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.kubelet.simulated.shared_watches import SharedWatches
 
 _POLL_SECONDS: Final = 0.1
@@ -62,7 +57,7 @@ class Fleet:
         assume_success: bool,
         on_ready: Callable[[], None],
     ) -> None:
-        """Raises CommandError before it registers any node."""
+        """Raises NodeError before it registers any node."""
         system, client, rng, stack = self._system, self._client, self._system.rng, self._stack
         api = KubeletApi(client, self._transport.connection.ca, system.clock, rng.fork("certificates"))
         stack.push_async_callback(api.aclose)
@@ -74,66 +69,41 @@ class Fleet:
             await client.create(Node(metadata=ObjectMeta(name=configs[0].node_name)), dry_run=True)
             await client.list(Pod, limit=1)
         except (ApiError, ConfigurationError) as error:
-            raise CommandError(str(error)) from None
-        taints = await plane.choose_taints(client, names, wanted=taint)
+            raise NodeError(str(error)) from None
+        if taint is None:
+            taint = await plane.needs_taint(client, names)
+        configs = [plane.adapt_config(add_taint(each) if taint else each) for each in configs]
 
         stack.push_async_callback(self._remove_own_nodes)
-        broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"))
-        failures, tasks = NodeFailureInjector(system, self._nodes), TaskOwner("nodes")
-        for each in (broadcaster, tasks, failures):
-            stack.push_async_callback(each.aclose)
-        shared = SimulatedNodes(
+        shared = assemble_nodes(
+            system,
+            rng,
             client,
-            broadcaster,
-            rng.fork("nodes"),
-            client_of=self._create_node_client,
-            simulation=script,
+            self._watches.create_view,
+            is_standalone=True,
             assume_success=assume_success,
-            # Only our own control plane records programs, and the check costs a request for each container.
-            program_records=None if plane.is_real else ProgramRecords(()),
+            records=plane.choose_records(()),
+            script=script,
         )
+        failures, tasks = NodeFailureInjector(system, self._nodes), TaskOwner("nodes")
+        for each in (shared.broadcaster, tasks, failures):
+            stack.push_async_callback(each.aclose)
         tasks.start(self._watches.pods.run(), name="pods")
         tasks.start(self._watches.nodes.run(), name="nodes")
-        failure_rng = (
-            rng.fork("failures") if script is None or script.seed is None else SeededRandom(script.seed)
-        )
-        ranges: set[int] = set()
-        address = NodeAddress(type="InternalIP", address=configs[0].node_ip)
+        failure_rng = choose_failure_rng(rng, script)
         for given in configs:
             config = replace(
                 given,
                 port=port,
-                kubelet_version=plane.version,
                 labels={**given.labels, SIMULATED_KEY: "true"},
                 annotations={**given.annotations, node_owner.OWNER: self._owner},
-                taints=(
-                    *given.taints,
-                    *(each for each in taints if all(each.key != it.key for it in given.taints)),
-                ),
-                # By default, kube-apiserver prefers a host name, which would not resolve.
-                described=NodeStatus(addresses=(address,)) if plane.is_real else None,
             )
-            node = self._nodes[config.node_name] = StandaloneSimulatedNode(config, shared).reserve_range(
-                ranges
-            )
+            node = self._nodes[config.node_name] = shared.create_node(config)
             node.spawn(system)
             failures.schedule_for_node(node, () if script is None else script.failures, failure_rng)
         router = cast("KubeletStreamingAPI", _PodRouter(self._watches, self._nodes))
-        api.serve(router, configs[0], self._sign_certificate() if plane.is_real else None)
+        api.serve(router, configs[0], plane.sign_serving_certificate(system))
         tasks.start(self._report_readiness(api, on_ready), name="readiness")
-
-    def _create_node_client(self, name: str) -> TypedClient:
-        transport = FaultInjectingNodeTransport(name, self._watches.create_view, self._system.clock)
-        return TypedClient(transport, resources=self._client.resources)
-
-    def _sign_certificate(self) -> Credential:
-        """Kubernetes approves no serving certificate by itself, and by default accepts any."""
-        pair = CertificateAuthority.create(self._system.rng.fork("ca")).issue_server_cert(
-            self._system.clock.now()
-        )
-        return Credential(
-            client_certificate_data=pair.certificate.decode(), client_key_data=pair.key.decode()
-        )
 
     async def _report_readiness(self, api: KubeletApi, on_ready: Callable[[], None]) -> None:
         for name, machine in self._nodes.items():
@@ -171,7 +141,7 @@ class Fleet:
             ]:
                 await self._remove_nodes(own)
         except ApiError as error:
-            raise CommandError(
+            raise NodeError(
                 f"the nodes could not be removed: {error}. Find them with: kubectl get nodes -l {SIMULATED_KEY}"
             ) from None
 

@@ -28,20 +28,19 @@ from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
 from kube.base.logging import USER, get_logger
 from kube.base.private_files import mark_secret
-from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.keys import HasMetadata
 from kube.client.skipped_renewals import SkippedRenewals
 from kube.client.typed import TypedClient
 from kube.cluster.api import ClusterApiServer
 from kube.cluster.config import RUNTIMES, ClusterConfig, default_node_config, default_node_ip
+from kube.cluster.nodes.assembly import assemble_nodes, choose_failure_rng
 from kube.cluster.ownership.control_planes import NODE_KEY_PREFIX
 from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.programs.records import ProgramRecords
 from kube.kubelet.server.streams import KubeletServer
-from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.store.errors import StoreError
 from kube.store.kv import Store, WatchBatch, WatchFilter, WatchStream, prefix_end
 
@@ -100,25 +99,24 @@ class ClusterNodes:
         self._deletions: WatchStream | None = None
         self._kwok_servers: dict[str, KubeletServer] = {}
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
-        seed = None if self._config.script is None else self._config.script.seed
-        self._rng = rng.fork("failures") if seed is None else SeededRandom(seed)
-        client = TypedClient(self._loopback.admin_transport(KUBELET))
-        broadcaster = EventBroadcaster(client, system.clock, rng.fork("events"), metrics=system.metrics)
+        self._rng = choose_failure_rng(rng, config.script)
         self._records = ProgramRecords(config.image_rules, are_required=config.require_programs)
         # A snapshot's copy may simulate any pod, because the original still does the work.
         obeys_records = config.may_have_existing_data and config.snapshot is None
-        self.shared = SimulatedNodes(
+        self.shared = assemble_nodes(
+            system,
+            rng,
             TypedClient(self._loopback.transport(NODE_REGISTRAR, KUBELET)),
-            broadcaster,
-            rng.fork("nodes"),
-            self.programs.runner if config.programs or config.print_logs else None,
-            self._create_node_client,
-            simulation=self._config.script,
+            self._create_node_transport,
+            is_standalone=False,
+            events_client=TypedClient(self._loopback.admin_transport(KUBELET)),
+            script=config.script,
+            programs=self.programs.runner if config.programs or config.print_logs else None,
             open_volumes=self.programs.open_volumes if config.programs else None,
             assume_success=config.assume_success,
             require_programs=config.require_programs,
             has_automatic_runtime=config.has_automatic_runtime,
-            program_records=self._records if obeys_records else None,
+            records=self._records if obeys_records else None,
             renewals=renewals,
         )
         """The services that all nodes share, such as the event broadcaster."""
@@ -270,12 +268,6 @@ class ClusterNodes:
                 ranges.occupy(each.pod_cidr)
         for each in self.configs:
             yield "" if each.pod_cidr else ranges.allocate() or ""
-
-    def _create_node_client(self, name: str) -> TypedClient:
-        return TypedClient(
-            FaultInjectingNodeTransport(name, self._create_node_transport, self._system.clock),
-            resources=self.shared.client.resources,
-        )
 
     def _create_node_transport(self, name: str) -> Transport:
         return self._transport("kubelet", build_node_user_info(name))

@@ -1,6 +1,5 @@
-"""Runs the node of ``kube join`` until Ctrl-C."""
+"""Runs the node of ``kube join``, with a client certificate that it requests and renews."""
 
-import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -9,7 +8,6 @@ from socket import SOCK_DGRAM, getaddrinfo, socket
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-import click
 from msgspec.structs import replace
 
 from kube.actors.runtime.system import ActorSystem
@@ -19,13 +17,7 @@ from kube.apimachinery.errors import ApiError, is_not_found
 from kube.base.clock import SystemClock
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.logging import get_logger
-from kube.cli.components.component import create_cause_factory
-from kube.cli.components.node import lock_node_directory, start_node
-from kube.cli.errors import CommandError
-from kube.cli.join.node_identity import FILE, NodeIdentity
-from kube.cli.runner import install_stop_handlers, run_until_stopped
-from kube.cli.token.discovery import discover_cluster
-from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.base.unpatched import asyncio
 from kube.client.certificates import (
     CLIENT,
     CSRRejectedError,
@@ -38,16 +30,22 @@ from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join.discovery import discover_cluster
+from kube.cluster.nodes.join.identity import FILE, NodeIdentity
+from kube.cluster.nodes.join.token import JoinToken, ca_cert_hashes
+from kube.cluster.nodes.standalone import lock_node_directory, start_node
 from kube.cri.programs.rules import ImageRule
 from kube.cri.registries import RegistrySettings
 from kube.kubelet.config import KubeletConfig
 from kube.tracing.options import TracingOptions
+from kube.tracing.standalone import create_cause_factory
 
 SIGN_SECONDS: Final = 60.0
 """How long the cluster may take to approve and sign the node's certificate."""
 SERVING_CERT_TIMEOUT_SECONDS: Final = 10.0
 _SERVING_CERT_PENDING_WARNING: Final = (
-    "the certificate of the kubelet's server is not approved yet, so kubectl logs and exec don't reach this node; "
+    "the certificate of the kubelet's server is not approved yet, so kubectl logs and exec may not reach this node; "
     "see kubectl get csr, and approve it with kubectl certificate approve"
 )
 
@@ -67,20 +65,13 @@ class JoinOptions(NamedTuple):
     """Rules that map images to the programs on this host that pods may run."""
     tracing: TracingOptions | None = None
     registries: RegistrySettings | None = None
-
-
-async def run_node_until_stopped(wanted: JoinOptions) -> None:
-    """Runs the node until the process is asked to stop. Raises CommandError."""
-    stopped = asyncio.Event()
-    install_stop_handlers(stopped.set)
-    async with run_joined_node(wanted) as system:
-        click.echo(f"The node {wanted.name} has joined the cluster at {wanted.server}")
-        await run_until_stopped(stopped, system.wait())
+    image_dir: Path | None = None
+    taint: bool | None = None
 
 
 @asynccontextmanager
 async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
-    """Runs the node for the duration of the block. Raises CommandError."""
+    """Runs the node for the duration of the block. Raises NodeError."""
     async with AsyncExitStack() as stack:
         folder = lock_node_directory(wanted.folder, wanted.name, stack)
         clock = SystemClock()
@@ -107,6 +98,8 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
                 lasting=wanted.keep_containers,
                 rules=wanted.rules,
                 registries=wanted.registries,
+                image_dir=wanted.image_dir,
+                taint=wanted.taint,
             )
             api.register_certificate_ttl_metric("client", lambda: identity.current)
             try:
@@ -118,17 +111,17 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
 
 
 def _build_kubelet_config(wanted: JoinOptions) -> KubeletConfig:
-    """Builds the node's kubelet configuration from the join options. Raises CommandError."""
+    """Builds the node's kubelet configuration from the join options. Raises NodeError."""
     try:
         node_ip = wanted.node_ip or find_local_address(wanted.server)
         return KubeletConfig(node_name=wanted.name, node_ip=node_ip, runtime=wanted.runtime)
     except ValueError as error:
-        raise CommandError(str(error)) from None
+        raise NodeError(str(error)) from None
 
 
 def find_local_address(server: str) -> str:
     """Returns the local address that this machine uses to reach the server, without sending a packet. Raises
-    CommandError.
+    NodeError.
     """
     parts = urlsplit(server)
     try:
@@ -137,14 +130,14 @@ def find_local_address(server: str) -> str:
             probe.connect(address)
             return str(probe.getsockname()[0])
     except OSError as error:
-        raise CommandError(f"cannot reach the API server at {server}: {error.strerror}") from None
+        raise NodeError(f"cannot reach the API server at {server}: {error.strerror}") from None
 
 
 async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeIdentity:
     """Returns the stored identity, or requests a new one on the first start or if the token is for another
     cluster.
 
-    Raises CommandError.
+    Raises NodeError.
     """
     path, token = wanted.folder / FILE, wanted.token
     try:
@@ -155,7 +148,7 @@ async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeId
                 known.connection = replace(known.connection, server=wanted.server)
                 return known
         if token is None:
-            raise CommandError(
+            raise NodeError(
                 "a new node needs a --token; create one on the cluster's machine: kube token create"
             )
 
@@ -165,16 +158,16 @@ async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeId
         )
         identity.write()
     except KubeconfigError as error:
-        raise CommandError(str(error)) from None
+        raise NodeError(str(error)) from None
     except ValueError as error:
-        raise CommandError(
+        raise NodeError(
             f"{path} has no valid certificate: {error}; delete it, and join with a --token"
         ) from None
     return identity
 
 
 async def _bootstrap_certificate(name: str, connection: Connection, token: JoinToken) -> Credential:
-    """Requests a node's first client certificate with the bootstrap token. Raises CommandError."""
+    """Requests a node's first client certificate with the bootstrap token. Raises NodeError."""
     transport = HTTPTransport(replace(connection, token=token.bearer_token))
     client = TypedClient(transport)
     try:
@@ -182,21 +175,21 @@ async def _bootstrap_certificate(name: str, connection: Connection, token: JoinT
         async with asyncio.timeout(SIGN_SECONDS):
             return await request_certificate(client, CLIENT, name)
     except TimeoutError:
-        raise CommandError(
+        raise NodeError(
             "the cluster has not signed the node's certificate; see kubectl get csr, and approve it with kubectl "
             "certificate approve"
         ) from None
     except (CSRRejectedError, OSError) as error:
-        raise CommandError(str(error)) from None
+        raise NodeError(str(error)) from None
     except ApiError as error:
-        raise CommandError(f"the cluster rejected the new node: {error.message}") from None
+        raise NodeError(f"the cluster rejected the new node: {error.message}") from None
     finally:
         await transport.aclose()
 
 
 async def _check_node_name_available(name: str, client: TypedClient) -> None:
     """Rejects a name that a Ready node already has, since both machines would run the same pods. Raises
-    ApiError or CommandError.
+    ApiError or NodeError.
     """
     try:
         node = await client.get(Node, name)
@@ -205,7 +198,7 @@ async def _check_node_name_available(name: str, client: TypedClient) -> None:
             return
         raise
     if is_node_ready(node):
-        raise CommandError(
+        raise NodeError(
             f"the cluster has a node with the name {name} already, and it is Ready; choose another name with "
             f"--node-name, or delete that node first: kubectl delete node {name}"
         )

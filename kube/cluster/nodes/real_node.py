@@ -1,6 +1,5 @@
 """A standalone node with real containers, whose pods can reach the pods on all other machines."""
 
-import asyncio
 import os
 from collections.abc import Iterable
 from contextlib import AsyncExitStack
@@ -24,11 +23,12 @@ from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.errors import ApiError, ForbiddenError, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import NetworkListener
-from kube.cli.errors import CommandError, warn
-from kube.cli.flags.options import image_directory
+from kube.base.logging import USER, get_logger
+from kube.base.unpatched import asyncio
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 from kube.client.wait import watch_until_predicate_holds
+from kube.cluster.nodes.errors import NodeError
 from kube.controllers.nodeipam import LARGE_DEFAULT_CIDR, SMALL_DEFAULT_CIDR
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.registries import RegistrySettings
@@ -47,11 +47,12 @@ async def create_real_node(
     *,
     kubelet_api: KubeletApi,
     folder: Path | None,
+    image_dir: Path,
     lasting: bool = False,
     registries: RegistrySettings | None = None,
     is_automatic: bool = False,
 ) -> KubeletNode:
-    """Creates a node that runs real containers. Raises CommandError.
+    """Creates a node that runs real containers. Raises NodeError.
 
     The API server reaches the kubelet at ``config.node_ip``. If ``lasting`` is true, containers outlive this
     process, and the next process with the same ``folder`` adopts them.
@@ -87,7 +88,7 @@ async def create_real_node(
     )
     nodes = ContainerNodeFactory(
         system,
-        image_directory(),
+        image_dir,
         folder,
         shared.programs,
         network=network,
@@ -106,7 +107,7 @@ async def create_real_node(
             is_automatic=is_automatic,
         )
     except (RuntimeServiceError, RuntimeUnavailableError, OSError) as error:
-        raise CommandError(str(error)) from None
+        raise NodeError(str(error)) from None
 
 
 def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
@@ -125,7 +126,7 @@ def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
 
 async def _has_network_permissions(client: TypedClient) -> bool:
     """Returns whether the node's credentials may list the objects that kube-proxy, DNS and the network plugin
-    need. In a kubeadm cluster, nodes lack these permissions. Raises CommandError.
+    need. In a kubeadm cluster, nodes lack these permissions. Raises NodeError.
     """
     try:
         for kind in (Node, EndpointSlice, NetworkPolicy):
@@ -133,22 +134,22 @@ async def _has_network_permissions(client: TypedClient) -> bool:
     except ForbiddenError as error:
         lacks = "its pods reach no Services, cluster DNS or pods of other machines, and no NetworkPolicy is enforced"
         remedy = "kube token create binds the roles for that"
-        warn([f"this node runs only a kubelet: {lacks}, because {error.message}; {remedy}"])
+        get_logger(USER).warning(f"this node runs only a kubelet: {lacks}, because {error.message}; {remedy}")
         return False
     except ApiError as error:
-        raise CommandError(error.message) from None
+        raise NodeError(error.message) from None
     return True
 
 
 async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
     """Registers the Node and waits until it is assigned pod CIDRs. Call this before starting the node, whose
-    own IP address comes from those CIDRs. Raises CommandError.
+    own IP address comes from those CIDRs. Raises NodeError.
     """
     try:
         await client.create(Node(metadata=ObjectMeta(name=name)))
     except ApiError as error:
         if not is_already_exists(error):
-            raise CommandError(f"the cluster rejected the new node: {error.message}") from None
+            raise NodeError(f"the cluster rejected the new node: {error.message}") from None
     try:
         async with asyncio.timeout(POD_CIDR_TIMEOUT_SECONDS):
             await watch_until_predicate_holds(
@@ -156,7 +157,7 @@ async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]
             )
         node = await client.get(Node, name)
     except TimeoutError:
-        raise CommandError(
+        raise NodeError(
             "the cluster has given the node no pod CIDR: either all are in use, or the "
             "controller nodeipam does not run; delete nodes that are gone, and try again"
         ) from None

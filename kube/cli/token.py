@@ -14,12 +14,13 @@ from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
 from kube.cli.target import add_cluster_selection_options, find_kube_up_kubeconfig
-from kube.cli.token import calls
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join import token_calls
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -44,7 +45,9 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
     made = _run_with_client(
         name,
         kubeconfig,
-        lambda client, connection, now: calls.create_join_token(client, connection, now, ttl, description),
+        lambda client, connection, now: token_calls.create_join_token(
+            client, connection, now, ttl, description
+        ),
     )
     click.echo(f"kube join {made.host} --token {made.token}")
     if made.is_local:
@@ -57,11 +60,11 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
 @output_option
 def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     """List a cluster's token IDs (the part before the dot). The rest of a token is secret."""
-    rows = _run_with_client(name, kubeconfig, lambda client, _, now: calls.list_tokens(client, now))
+    rows = _run_with_client(name, kubeconfig, lambda client, _, now: token_calls.list_tokens(client, now))
     if output == "json":
         click.echo(json.dumps(rows))
     elif rows:
-        click.echo(format_table(calls.COLUMNS, (tuple(row.values()) for row in rows)))
+        click.echo(format_table(token_calls.COLUMNS, (tuple(row.values()) for row in rows)))
     else:
         click.echo("No tokens found. Create one with: kube token create", err=True)
 
@@ -76,7 +79,9 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
     A TOKEN is the whole token or the part before the dot.
     """
     ids = [each.partition(".")[0] for each in tokens]
-    _run_with_client(name, kubeconfig, lambda client, _connection, _now: calls.delete_tokens(client, ids))
+    _run_with_client(
+        name, kubeconfig, lambda client, _connection, _now: token_calls.delete_tokens(client, ids)
+    )
     for each in ids:
         click.echo(f"Deleted the token {each}.")
 
@@ -101,5 +106,7 @@ def _run_with_client[T](
         raise CommandError(f"{path} does not exist; start a cluster first: kube up") from None
     except KubeconfigError as error:
         raise error_with_path(path, error) from None
+    except NodeError as error:
+        raise CommandError(str(error)) from None
     except ApiError as error:
         raise CommandError(error.message) from None

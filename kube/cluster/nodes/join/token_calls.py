@@ -1,6 +1,5 @@
 """The API calls of ``kube token``."""
 
-import asyncio
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
@@ -12,13 +11,14 @@ from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
 from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
 from kube.apiserver.registry.services.allocation import ServiceIPAndPortRanges
 from kube.base.chance import SeededRandom
-from kube.cli.errors import CommandError
-from kube.cli.token.discovery import is_loopback
-from kube.cli.token.join_objects import build_bootstrap_objects, build_token_secret
-from kube.cli.token.join_token import JoinToken, ca_cert_hashes
+from kube.base.unpatched import asyncio
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
 from kube.client.wait import watch_until_predicate_holds
+from kube.cluster.nodes.errors import NodeError
+from kube.cluster.nodes.join.discovery import is_loopback
+from kube.cluster.nodes.join.objects import build_bootstrap_objects, build_token_secret
+from kube.cluster.nodes.join.token import JoinToken, ca_cert_hashes
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
@@ -36,10 +36,10 @@ async def create_join_token(
     client: TypedClient, connection: Connection, now: float, ttl: float, description: str
 ) -> CreatedToken:
     """Prepares the cluster for new nodes and creates a token. Waits until the token is usable. Raises
-    ApiError or CommandError.
+    ApiError or NodeError.
     """
     if not connection.ca:
-        raise CommandError("the kubeconfig has no certificate authority, which the token must name")
+        raise NodeError("the kubeconfig has no certificate authority, which the token must name")
     host = _advertised_host(connection)
     for obj in build_bootstrap_objects(
         f"https://{host}", connection.ca, ServiceIPAndPortRanges().cluster_ips
@@ -54,7 +54,7 @@ async def create_join_token(
                 client, ConfigMap, [(PUBLIC, CLUSTER_INFO)], lambda info: key in info.data
             )
     except TimeoutError:
-        raise CommandError(
+        raise NodeError(
             "the cluster has not signed the token: its controller bootstrapsigner does not run"
         ) from None
     return CreatedToken(host, token, is_loopback(host))
@@ -80,14 +80,14 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
 
 def _advertised_host(connection: Connection) -> str:
     """Returns the host and port at which new nodes reach the API server, replacing a wildcard address with
-    this machine's IP. Raises CommandError.
+    this machine's IP. Raises NodeError.
     """
     parts = urlsplit(connection.server)
     if parts.hostname not in ("0.0.0.0", "::"):
         return parts.netloc
     ip = advertised_address(parts.hostname)
     if ip == PLACEHOLDER_IP:
-        raise CommandError(
+        raise NodeError(
             "this machine has no default route, which would show its address; start the cluster with kube up --host "
             "ADDRESS"
         )
@@ -113,11 +113,11 @@ async def list_tokens(client: TypedClient, now: float) -> list[dict[str, str]]:
 
 
 async def delete_tokens(client: TypedClient, ids: Sequence[str]) -> None:
-    """Deletes the bootstrap tokens with these IDs. Raises ApiError or CommandError."""
+    """Deletes the bootstrap tokens with these IDs. Raises ApiError or NodeError."""
     for each in ids:
         try:
             await client.delete(Secret, f"{NAME_PREFIX}{each}", namespace=NAMESPACE)
         except ApiError as error:
             if is_not_found(error):
-                raise CommandError(f"there is no token {each}; see kube token list") from None
+                raise NodeError(f"there is no token {each}; see kube token list") from None
             raise

@@ -7,7 +7,7 @@ import pytest
 
 from kube import KubeletConfig
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.node import start_node
+from kube.cluster.nodes.standalone import start_node
 from kube.cluster.ownership.node_owner import OWNER, describe_owner
 from kube.cri.programs.directories import VOLUMES_DIR_NAME
 from kube.cri.programs.rule_syntax import build_rules
@@ -30,8 +30,12 @@ def prepare(monkeypatch):
     def stop(*_, **__):
         raise PreparedError
 
+    async def read_version(_):
+        return b'{"gitVersion": "v1.37.0"}'
+
     async def run(api, runtime="", registered=None, **options):
         transport = api.transport()
+        transport.get_raw = read_version
         transport.connection = SimpleNamespace(server="", ca=b"")
         config = KubeletConfig(node_name="n", node_ip="127.0.0.1", runtime=runtime)
         async with AsyncExitStack() as stack, ActorSystem() as system:
@@ -41,7 +45,7 @@ def prepare(monkeypatch):
                 api.put(registered)
             return system.lookup("/program-volume-reclaimer") is not None
 
-    monkeypatch.setattr("kube.cli.components.node.SimulatedNodes", stop)
+    monkeypatch.setattr("kube.cluster.nodes.standalone.assemble_nodes", stop)
     return run
 
 
@@ -56,15 +60,15 @@ def prepare(monkeypatch):
     ],
 )
 async def test_an_empty_directory_warns_if_a_pod_may_have_written_files(
-    prepare, pod, options, warns, tmp_path, capsys
+    prepare, pod, options, warns, tmp_path, caplog
 ):
     assert not await prepare(create_api(pod)[0], **{"folder": tmp_path} | options)
-    assert ("has no files for" in capsys.readouterr().err) == warns
+    assert ("has no files for" in caplog.text) == warns
 
 
 @pytest.mark.parametrize("runtime", ["simulated", "process"])
 async def test_lasting_containers_and_their_volumes_are_left_to_their_runtime(
-    prepare, runtime, tmp_path, capsys
+    prepare, runtime, tmp_path, caplog
 ):
     is_simulated = runtime == "simulated"
     (tmp_path / VOLUMES_DIR_NAME).mkdir()
@@ -75,4 +79,4 @@ async def test_lasting_containers_and_their_volumes_are_left_to_their_runtime(
         == is_simulated
     )
     assert ("update pod/status" in list_writes(api)) == is_simulated
-    assert "has no files" not in capsys.readouterr().err
+    assert "has no files" not in caplog.text

@@ -1,1 +1,0 @@
-"""The ``kube join`` command."""
