@@ -169,7 +169,7 @@ async def run_standalone_node(cluster, name="a", **options):
             yield system
 
 
-async def test_a_standalone_node_keeps_a_volume_until_that_is_deleted(tmp_path, capsys):
+async def test_a_standalone_node_keeps_a_volume_until_that_is_deleted(tmp_path, caplog):
     database = Database()
     options = {"folder": tmp_path, "rules": build_rules(database.programs)}
     async with Cluster(nodes=0, listen=LISTEN, manifests=build_database()) as cluster:
@@ -180,11 +180,12 @@ async def test_a_standalone_node_keeps_a_volume_until_that_is_deleted(tmp_path, 
         assert not is_pod_ready(await client.get("pod/db-0"))
         assert not is_node_ready(await client.get("node/a"))
         async with run_standalone_node(cluster, **options | {"folder": tmp_path / "other"}):
-            assert "no files for default/data-db-0" in capsys.readouterr().err
+            assert "no files for default/data-db-0" in caplog.text
+            caplog.clear()
             assert "move them to" in await wait_for_missing_files(cluster, "db-0")
         async with run_standalone_node(cluster, **options):
             assert await database.count_rows_at_next_start() == 2
-            assert "no files" not in capsys.readouterr().err
+            assert "no files" not in caplog.text
             await client.delete("statefulset/db")
             await client.delete("pvc/data-db-0")
             await wait_until(lambda: not list(tmp_path.glob("persistent_volumes/*")))
