@@ -12,8 +12,9 @@ from __future__ import annotations
 import re
 from decimal import Decimal
 from enum import Enum
-from typing import Final, Self, cast
+from typing import Any, Final, Self, cast
 
+from kube.apimachinery.amounts import Amount, AmountValue
 from kube.apimachinery.scalar import TypingOnlyStrMetaclass
 from kube.base.cache import memoize
 
@@ -58,22 +59,42 @@ _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
 """
 
 
-class Quantity(str, metaclass=TypingOnlyStrMetaclass):
-    """A quantity in canonical form: `Quantity("0.5") == "500m"`. Equal strings are shared through a cache.
+class _QuantityAmount(Amount):
+    __slots__ = ()
 
-    It is a string, so compare and add the results of `kube.parse_quantity` instead. Raises QuantityError for an
-    invalid value.
+    @classmethod
+    def _measure(cls, value: Any) -> int | None:
+        # The API's parser reads a bare suffix or sign as zero.
+        if isinstance(value, str) and not any(map(str.isdigit, value)):
+            return None
+        try:
+            return parse_quantity(Quantity(value))
+        except QuantityError:
+            return None
+
+    def _with_units(self, units: int) -> Self:
+        return cast("Self", from_nano(units, quantity_format(self)))
+
+
+class _QuantityValue(_QuantityAmount, AmountValue):
+    """The class of each ``Quantity`` at run time."""
+
+
+class Quantity(_QuantityAmount, metaclass=TypingOnlyStrMetaclass):
+    """A quantity in canonical form: `Quantity("0.5") == "500m"`. Raises QuantityError for an invalid value.
+
+    It is a string whose ordering and arithmetic are numeric: `Quantity("2Gi") < "10Gi"`. Only `==` compares the text.
     """
 
     __slots__ = ()
 
     def __new__(cls, value: str | float | Decimal) -> Self:
         if type(value) is str:
-            return cast("Self", canonicalize_quantity(value))
+            return cast("Self", decode_quantity(value))
         if isinstance(value, bool) or not isinstance(value, int | float | str | Decimal):
             raise QuantityError(_BAD_FORMAT_MESSAGE)
         text = format(Decimal(str(value)), "f") if isinstance(value, float | Decimal) else str(value)
-        return cast("Self", canonicalize_quantity(text))
+        return cast("Self", decode_quantity(text))
 
 
 _BAD_FORMAT_MESSAGE: Final = f"quantities must match the regular expression '{_PATTERN_SHOWN_IN_ERRORS}'"
@@ -82,6 +103,12 @@ _BAD_SUFFIX_MESSAGE: Final = "unable to parse quantity's suffix"
 
 
 @memoize(_CACHE_SIZE)
+def decode_quantity(text: str) -> str:
+    """Returns the ``Quantity`` for a string. Equal ones are shared through the cache."""
+    canonical = canonicalize_quantity(text)
+    return _QuantityValue.from_canonical(text) if canonical == text else decode_quantity(canonical)
+
+
 def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()

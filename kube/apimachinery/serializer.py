@@ -46,16 +46,16 @@ class DecodeResult[T](msgspec.Struct, frozen=True):
 
 
 _SCALARS: Final[dict[type, Callable[[str], str]]] = {
-    Quantity: quantity.canonicalize_quantity,
+    Quantity: quantity.decode_quantity,
     Time: time.decode_time,
     MicroTime: time.decode_micro_time,
-    Duration: time.canonical_duration,
+    Duration: time.decode_duration,
 }
 
 
 def dec_hook(kind: type, value: Any) -> Any:
     """The msgspec decode hook for Quantity, Time, MicroTime and Duration. Custom resource decoders use it too."""
-    if type(value) is str:
+    if isinstance(value, str):
         return _SCALARS[kind](value)
     if kind is Quantity:
         return Quantity(value)

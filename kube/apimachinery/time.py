@@ -6,10 +6,12 @@ Semantics: k8s.io/apimachinery/pkg/apis/meta/v1 (Time, MicroTime, Duration) and 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from math import inf
 from typing import Final, Self, cast
 
+from kube.apimachinery.amounts import Amount, AmountValue
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.scalar import TypingOnlyStrMetaclass
 from kube.base.cache import memoize
@@ -83,15 +85,42 @@ class MicroTime(str, metaclass=TypingOnlyStrMetaclass):
         return cast("Self", canonical_micro_time(value))
 
 
-class Duration(str, metaclass=TypingOnlyStrMetaclass):
-    """A duration in Go's format: `1h30m0s`, `1.5s`, `250ms`, `0s`."""
+class _DurationAmount(Amount):
+    __slots__ = ()
+
+    @classmethod
+    def _measure(cls, value: object) -> int | None:
+        if isinstance(value, timedelta):
+            return value // timedelta(microseconds=1) * 1000
+        if isinstance(value, str):
+            with suppress(TimeError):
+                return duration_nanoseconds(value)
+        return 0 if value == 0 else None  # sum() starts with 0
+
+    def _with_units(self, units: int) -> Self:
+        return cast("Self", decode_duration(format_duration(units)))
+
+    def _is_prose(self, other: object) -> bool:
+        if isinstance(other, str) and _TIMESTAMP_PARTS_RE.fullmatch(other):
+            raise TypeError(
+                "to add these, write datetime.fromisoformat(time) + kube.parse_duration(duration)"
+            )
+        return super()._is_prose(other)
+
+
+class _DurationValue(_DurationAmount, AmountValue):
+    """The class of each ``Duration`` at run time."""
+
+
+class Duration(_DurationAmount, metaclass=TypingOnlyStrMetaclass):
+    """A duration in Go's format: `1h30m0s`, `1.5s`, `250ms`, `0s`. Its ordering and arithmetic are numeric."""
 
     __slots__ = ()
 
     def __new__(cls, value: str | timedelta) -> Self:
         if isinstance(value, timedelta):
             value = f"{value // timedelta(microseconds=1)}us"
-        return cast("Self", canonical_duration(value))
+        return cast("Self", decode_duration(value))
 
 
 def canonical_time(text: str) -> str:
@@ -285,10 +314,15 @@ def duration_seconds(duration: Duration) -> float:
 
 
 def duration_from_seconds(seconds: float) -> Duration:
-    return cast("Duration", format_duration(round(seconds * 1e9)))
+    return cast("Duration", _DurationValue.from_canonical(format_duration(round(seconds * 1e9))))
 
 
 @memoize(_CACHE_SIZE)
+def decode_duration(text: str) -> str:
+    """Returns the ``Duration`` for a string. Raises TimeError."""
+    return _DurationValue.from_canonical(canonical_duration(text))
+
+
 def canonical_duration(text: str) -> str:
     return format_duration(duration_nanoseconds(text))
 

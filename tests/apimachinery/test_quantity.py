@@ -72,7 +72,7 @@ from kube.apimachinery.quantity import Quantity, QuantityError, QuantityFormat
 )
 def test_is_canonical_from_construction(text, canonical):
     assert Quantity(text) == canonical
-    assert type(Quantity(text)) is str
+    assert Quantity(text) is Quantity(canonical)
 
 
 @pytest.mark.parametrize(

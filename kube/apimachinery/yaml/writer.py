@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import yaml
 
+from kube.apimachinery.amounts import AmountValue
 from kube.apimachinery.json.text import Number
 from kube.apimachinery.yaml.document import is_safe_as_unquoted_string
 
@@ -36,6 +37,9 @@ def _represent_number(dumper: Any, number: Number) -> yaml.ScalarNode:
 
 
 _GoCompatibleYamlDumper.add_representer(str, _represent_string)
+_GoCompatibleYamlDumper.add_multi_representer(
+    AmountValue, lambda dumper, it: _represent_string(dumper, str(it))
+)
 _GoCompatibleYamlDumper.add_representer(Number, _represent_number)
 
 

@@ -92,7 +92,7 @@ class TypedPatcher:
         self, old: Any, held: JsonTree, patch: JsonTree, schema: PatchSchema | None, *, is_root: bool
     ) -> Any:
         """``held`` has the present values of the fields that ``patch`` names."""
-        document = {name: value for name, value in held.items() if value and value.__class__ is not str}
+        document = {name: value for name, value in held.items() if value and not isinstance(value, str)}
         if self._is_literal and not document:
             data = encode(patch)
         else:
