@@ -6,16 +6,17 @@ An `ActorCell` is one actor across its restarts, and a `Supervisor` holds the ce
 from collections.abc import Callable, Container, Coroutine, Iterator
 from contextvars import copy_context
 from copy import copy
+from functools import partial
 from typing import Any, Final, Protocol, TypeVar
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior, check_actor_settings, require_setting
-from kube.actors.runtime.deadlocks import waiting_for
+from kube.actors.runtime.deadlocks import waiting_during_stop, waiting_for
 from kube.actors.runtime.errors import ActorStoppedError, NameTakenError, UnrecoverableError
 from kube.actors.runtime.instance import ActorInstance, InstanceServices
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.lifecycle import Action, Child, Instruction, SupervisorCore
-from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
+from kube.actors.runtime.mailbox import Mailbox, MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.shutdown import Shutdown, Wait
 from kube.actors.runtime.supervision import ActorState, Restart, Supervision
@@ -62,6 +63,7 @@ class ActorCell:
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._started: Reply[bool] = Reply()
         self.children: Supervisor | None = None
+        self._drains_children = False
         self._shutdown: Shutdown | None = None
         self._backoff: Timer | None = None
         actor = self._create_actor()
@@ -111,10 +113,14 @@ class ActorCell:
     def get_or_create_children(self) -> "Supervisor":
         if self.children is None:
             plan = require_setting(self.actor, "supervision", Supervision)
-            self.children = Supervisor(
-                self.system, plan, lambda _, error: self.fail(error), parent=self.child
-            )
+            self.children = Supervisor(self.system, plan, self._on_child_given_up, parent=self.child)
         return self.children
+
+    def _on_child_given_up(self, _: ActorCell, error: BaseException) -> None:
+        self.fail(error)
+        if self._drains_children and self.children is not None:
+            # No child is restarted any more, so one that is down would never finish its queue.
+            self.children.abandon_drain()
 
     def start_task(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
         return self.system.hooks.start(work, name=f"{self.path[1:]}/{name}")
@@ -151,11 +157,16 @@ class ActorCell:
 
     def stop(self, *, drain: bool = False) -> None:
         """Stops the actor permanently, as far as that needs no wait. No plain handler or hook may be running."""
+        if not drain:
+            self._drains_children = False
+            if self.children is not None:
+                self.children.abandon_drain()
         self._supervisor.execute(self._core.stop(self.child, drain=drain))
         if self._shutdown is not None:
             self._shutdown.begin()
 
     def on_drained(self) -> None:
+        self._drains_children = True
         self._supervisor.execute(self._core.stop(self.child))
 
     def finish(self, *, drain: bool = False) -> None:
@@ -212,6 +223,8 @@ class ActorCell:
 
     def _stop_children(self) -> Iterator[Wait]:
         if self.children is not None:
+            if self._drains_children:
+                yield partial(self.children.drain, self.mailbox)
             yield self.children.close
 
     def _on_shut_down(self, error: BaseException | None) -> None:
@@ -262,6 +275,8 @@ class Supervisor:
         self.cells: dict[str, ActorCell] = {}
         self._parent = parent
         self._reserved_names = reserved_names
+        self._draining: ActorCell | None = None
+        self._is_drain_abandoned = False
 
     def execute(self, instructions: list[Instruction]) -> None:
         cells = [self.cells[each.child.name] for each in instructions]  # an instruction may remove its cell
@@ -335,6 +350,26 @@ class Supervisor:
         if cell is None or not slash:
             return cell
         return None if cell.children is None else cell.children.find_descendant(f"/{rest}")
+
+    async def drain(self, parent: Mailbox) -> None:
+        """Stops all children in reverse start order, each when it has handled its queued messages. Until then,
+        a child that fails is restarted.
+        """
+        for cell in reversed(tuple(self.cells.values())):
+            if self._is_drain_abandoned:
+                return
+            self._draining = cell
+            with waiting_during_stop(parent, cell.mailbox) as is_cycle:
+                # A child that waits for the end of this stop could never finish its queue.
+                cell.stop(drain=not is_cycle)
+                await cell.ref.wait_stopped()
+            self._draining = None
+
+    def abandon_drain(self) -> None:
+        """Drops the messages that ``drain`` still waits for."""
+        self._is_drain_abandoned = True
+        if self._draining is not None:
+            self._draining.stop()
 
     async def close(self) -> None:
         """Stops all children, one after the other."""

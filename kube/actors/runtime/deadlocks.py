@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.errors import AskCycleError
 from kube.actors.runtime.mailbox import Entry, Mailbox
+from kube.base.unpatched import asyncio
 
 ACTOR: Final[ContextVar[Mailbox | None]] = ContextVar("kube_actor", default=None)
 """The current actor's mailbox. Tasks inherit it from a handler or hook, except those of `context.tasks`."""
@@ -23,7 +24,8 @@ class BlockedActor(NamedTuple):
     """An actor that can't finish handling ``entry`` while the calling code waits."""
 
     mailbox: Mailbox
-    entry: Entry
+    entry: Entry | None
+    """None for an actor that has no handler, but waits for its children while it stops."""
     through: tuple[Reply[Any], ...] = ()
     """The deferred replies through which the actor waits for the calling code."""
 
@@ -70,6 +72,19 @@ def waiting_for(receiver: Mailbox, reply: Reply[Any], *, check: bool = True) -> 
     add_wait(receiver, reply, check=check)
     try:
         yield
+    finally:
+        remove_wait(reply)
+
+
+@contextmanager
+def waiting_during_stop(parent: Mailbox, child: Mailbox) -> Iterator[bool]:
+    """Records that the stop of ``parent`` waits for ``child``. Yields whether the child waits for the parent too."""
+    reply: Reply[None] = Reply(asyncio.get_running_loop().create_future())
+    reply.asker = BlockedActor(parent, parent.handling)
+    is_cycle = bool(_find_chain(child, parent))
+    parent.waits_for[reply] = child
+    try:
+        yield is_cycle
     finally:
         remove_wait(reply)
 

@@ -217,3 +217,70 @@ async def test_a_failure_of_the_system_is_logged_only_if_no_caller_waits_for_it(
     with pytest.raises(OSError, match="broken"):
         await stage.system.wait()
     assert ("the cluster has failed" in caplog.text) is not is_awaited
+
+
+def record_later(stage, text):
+    return busy(5, lambda _: stage.seen.append(text))
+
+
+@pytest.mark.parametrize("is_own_stop", [False, True])
+@staged
+async def test_a_drain_includes_all_descendants(stage, is_own_stop):
+    pool = stage.spawn("pool")
+    workers = [stage.spawn("a", "pool"), stage.spawn("b", "pool"), stage.spawn("below", "a")]
+    for number in range(6):
+        pool.tell(lambda _, number=number: workers[number % 3].tell(record_later(stage, number)))
+    if is_own_stop:
+        pool.tell(lambda context: context.stop(drain=True))
+        await pool.wait_stopped()
+    else:
+        await stage.system.stop_actor(pool, drain=True)
+    assert sorted(stage.seen) == [0, 1, 2, 3, 4, 5]
+    assert stage.hooks[-4:] == ["-b", "-below", "-a", "-pool"]
+
+
+@staged
+async def test_a_child_that_fails_during_the_drain_is_restarted_and_finishes(stage):
+    pool = stage.spawn_supervisor(Strategy.ONE_FOR_ONE)
+    for name in ("a", "b"):
+        worker = stage.spawn(name, "p")
+        worker.tell(busy(5, crash))
+        worker.tell(name)
+    await stage.system.stop_actor(pool, drain=True)
+    assert sorted(stage.seen) == ["a", "b"]
+
+
+@staged
+async def test_a_drain_ends_when_the_parent_gives_up_on_a_child(stage):
+    pool = stage.spawn_supervisor(Strategy.ONE_FOR_ONE, max_restarts=1)
+    failing, restarting = stage.spawn("a", "p"), stage.spawn("b", "p")
+    failing.tell(busy(1, crash))
+    failing.tell(busy(5, crash))
+    restarting.tell(busy(6.5, crash))
+    await stage.system.stop_actor(pool, drain=True)
+    assert stage.hooks[-1] == "-p"
+
+
+@staged
+async def test_a_stop_without_drain_drops_what_the_children_have_left(stage):
+    pool = stage.spawn("pool")
+    for name in ("a", "b"):
+        worker = stage.spawn(name, "pool")
+        worker.tell(busy(600))
+        worker.tell("queued")
+    draining = asyncio.create_task(stage.system.stop_actor(pool, drain=True))
+    await asyncio.sleep(10)
+    assert not draining.done()
+    async with asyncio.timeout(10):
+        await stage.system.stop_actor(pool)
+        await draining
+    assert stage.seen == []
+
+
+@staged
+async def test_a_child_that_waits_for_the_drain_of_its_parent_is_no_deadlock(stage):
+    pool = stage.spawn("pool")
+    stage.spawn("a", "pool").tell(lambda _: stage.system.stop_actor(pool, drain=True))
+    async with asyncio.timeout(10):
+        await pool.wait_stopped()
+    assert stage.hooks[-2:] == ["-a", "-pool"]
