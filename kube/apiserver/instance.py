@@ -269,6 +269,7 @@ class ApiServerInstance:
         self._requests = RequestMetrics(metrics)
         self._causes = causes
         self._http: server.Server | None = None
+        self._certificates: tls.CertificateChooser | None = None
         self._objects: SystemObjectReconciler | None = None
         self._add_health_checks()
         metrics.register_callback(
@@ -417,6 +418,13 @@ class ApiServerInstance:
         return "" if self._http is None else self._http.url
 
     @property
+    def pod_url(self) -> str:
+        """Like ``url``, for pods that are processes of this machine. It always has the cluster's own certificate."""
+        if self.url and self._certificates is not None:
+            return f"https://127.0.0.1:{self._certificates.pod_port}"
+        return self.url
+
+    @property
     def handler(self) -> Handler:
         """The server's HTTP handler, so that other listeners in this process can pass requests to it. The
         server must be listening.
@@ -437,6 +445,10 @@ class ApiServerInstance:
         if self.options.listen:
             self._http = self._create_http_server()
             await self._http.start()
+            if self._certificates is not None:
+                listening = socket.create_server(("127.0.0.1", 0))
+                self._certificates.pod_port = listening.getsockname()[1]
+                self._http.serve(listening)
             self._serve_on_listening_sockets(self.options.entrance)
         objects, hooks = self._create_system_object_reconciler(), self.hooks
         self._objects = objects
@@ -586,15 +598,23 @@ class ApiServerInstance:
         )
         pair = current()
         context = self._create_tls_context(pair)
+        choose_tls = None
         if given is not None:
-            tls.add_given_certificate(context, self._create_tls_context(KeyPair(*given)), given[0])
+            given_context = self._create_tls_context(KeyPair(*given))
+            self._certificates = tls.CertificateChooser(context, given_context, given[0])
+            choose_tls = self._certificates.choose_by_address
         self._tasks.start(
             tls.reload_renewed_certificate(context, pair, current, get_non_jumping_clock(self._clock)),
             name="certificate",
         )
         max_streams = options.tuning.http2_max_streams_per_connection
         return server.Server(
-            chain.handle, host=options.host, port=options.port, tls=context, max_streams=max_streams
+            chain.handle,
+            host=options.host,
+            port=options.port,
+            tls=context,
+            max_streams=max_streams,
+            choose_tls=choose_tls,
         )
 
     def _create_tls_context(self, pair: KeyPair) -> "ssl.SSLContext":

@@ -152,14 +152,16 @@ class ConnectionAcceptor:
         *,
         handshake_timeout: float = 10.0,
         shutdown_timeout: float = 0.5,
+        choose_tls: Callable[[socket.socket], ssl.SSLContext] | None = None,
     ) -> None:
         """The ``make`` callback creates the asyncio protocol for each connection. With TLS, the protocol gets
         its connection after the handshake.
 
         ``handshake_timeout`` and ``shutdown_timeout`` limit the TLS handshake and the TLS shutdown, in
-        seconds.
+        seconds. ``choose_tls`` returns the context for an accepted socket, which must have the client CAs of ``tls``.
         """
         self._protocol_factory = make
+        self._choose_tls = choose_tls
         self._client_cas = None if tls is None else get_client_cas(tls)
         self._options: dict[str, Any] = {}
         if tls is not None:
@@ -284,6 +286,8 @@ class ConnectionAcceptor:
             connected.close()
             return
         options = dict(self._options)
+        if self._choose_tls is not None:
+            options["ssl"] = self._choose_tls(connected)
         if self._sends_alerts:
             options["ssl"] = _AlertingContext(options["ssl"], connected)
         make = self._protocol_factory

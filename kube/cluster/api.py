@@ -338,11 +338,17 @@ class ClusterApiServer:
         instance = self.loopback.instance
         return "" if instance is None else instance.url
 
+    @property
+    def pod_url(self) -> str:
+        """Like ``url``, for host programs that run as pods."""
+        instance = self.loopback.instance
+        return "" if instance is None else instance.pod_url
+
     def get_url_and_ca(self) -> tuple[str, bytes] | None:
         """Returns the server URL and CA certificate for host programs that run as pods, or None if the server
         is not listening.
         """
-        return (self.url, self.authority.certificate) if self.url else None
+        return (self.pod_url, self.authority.certificate) if self.url else None
 
     def kubeconfig(self, name: str) -> "Kubeconfig":
         """Returns the admin kubeconfig. Raises RuntimeError if the server is not listening."""

@@ -66,7 +66,7 @@ class ClusterPrograms:
         else:
             rules = self._config.image_rules
             local = LocalNodes(nodes, self.real_nodes, partial(has_rule, rules))
-            network = LoopbackServiceNetwork(self._system, self._api.reader, local, lambda: self._api.url)
+            network = LoopbackServiceNetwork(self._system, self._api.reader, local, lambda: self._api.pod_url)
             if rules:  # adding a fault can't wait for the lists of pods and nodes
                 network.ensure_watching()
         self._api.loopback.interceptor.pod_traffic = network.faults

@@ -38,20 +38,13 @@ def _read_file(flag: str, path: Path, normalize: Callable[[bytes], bytes]) -> by
 
 
 def check_browser_certificate(content: bytes) -> None:
-    """Raises CommandError unless browsers can use the certificate while pods keep the cluster's."""
+    """Raises CommandError unless browsers can use the certificate."""
     certificate = x509.load_pem_x509_certificate(content)
     names = list_alternative_names(certificate)
-    if addresses := [each.value for each in names if isinstance(each, x509.IPAddress)]:
-        cause = (
-            f"names the address {addresses[0]}, so pods and other clients that connect by an address would get it, "
-            "although they trust only the cluster's CA"
-        )
-    elif not names:
+    if not names:
         cause = "has no subject alternative name, which browsers need"
     elif certificate.not_valid_after_utc.timestamp() < SystemClock().now():
         cause = f"expired on {certificate.not_valid_after_utc:%Y-%m-%d}"
     else:
         return
-    raise CommandError(
-        f"--tls-cert-file: the certificate {cause}. Make a new one for host names only, as with: mkcert localhost"
-    )
+    raise CommandError(f"--tls-cert-file: the certificate {cause}. Make a new one, as with: mkcert localhost")

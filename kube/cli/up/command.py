@@ -239,7 +239,7 @@ GROUPS: Final = {
 @click.option(
     "--tls-cert-file",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="A certificate for host names that browsers trust, such as one of mkcert. Clients that connect by its names get it.",
+    help="A certificate that browsers trust, such as one of mkcert. Clients that connect by its names or addresses get it.",
 )
 @click.option(
     "--tls-private-key-file", type=click.Path(path_type=Path, dir_okay=False, exists=True), help="Its key."

@@ -23,13 +23,27 @@ def refuse(folder, certificate, key):
     return result.output + str(result.exception)
 
 
-@pytest.mark.parametrize(
-    ("names", "days_left", "cause"),
-    [(("localhost", "127.0.0.1"), 1, "names the address 127.0.0.1"), (("localhost",), -1, "expired on")],
-)
-def test_a_certificate_that_clients_would_reject_is_refused(tmp_path, names, days_left, cause):
-    message = refuse(tmp_path, *issue_certificate(names, days_left))
-    assert cause in message
+def test_a_certificate_that_also_names_an_address_is_accepted(tmp_path):
+    message = refuse(tmp_path, *issue_certificate(("localhost", "127.0.0.1", "0::1")))
+    assert "--recursive" in message
+    assert "certificate" not in message
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1", "192.0.2.7"])
+async def test_pods_get_the_clusters_certificate_and_others_the_one_for_their_address(address):
+    pair = issue_certificate(("localhost", address))
+    async with Cluster(nodes=0, listen=("127.0.0.1", 0), serving_certificate=pair) as cluster:
+        pod_url, own_ca = cluster._api.get_url_and_ca()
+        for url, ca in ((pod_url, own_ca), (cluster.url, pair[0] if address == "127.0.0.1" else own_ca)):
+            context = ssl.create_default_context(cadata=ca.decode())
+            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+            async with httpx.AsyncClient(verify=context, trust_env=False, timeout=30) as client:
+                assert (await client.get(f"{url}/version")).status_code == 200
+
+
+def test_an_expired_certificate_is_refused(tmp_path):
+    message = refuse(tmp_path, *issue_certificate(("localhost",), -1))
+    assert "expired on" in message
     assert "mkcert localhost" in message
 
 
