@@ -15,7 +15,9 @@ from typing import Any, Final
 import msgspec
 
 from kube.base.concurrency.offload import run_in_thread
+from kube.base.process.interpreter import can_start_python, require_python
 from kube.base.unpatched import asyncio
+from kube.controllers.kwok.expressions import evaluate_jq
 
 TIMEOUT: Final = 5.0
 """The timeout in seconds for evaluating all expressions on one object."""
@@ -47,6 +49,8 @@ class JqProcess:
 
     async def evaluate(self, program: str, obj: bytes) -> Any:
         """Runs a jq program on a JSON object and returns the first result. Raises TimeoutError."""
+        if not can_start_python():  # a packaged application goes without the timeout
+            return evaluate_jq(program, obj)
         question = msgspec.json.encode((program, obj.decode())) + b"\n"
         async with self._lock:
             is_new = self._process is None
@@ -71,12 +75,12 @@ class JqProcess:
 
 
 def _start_subprocess() -> Popen[bytes]:
-    python, environment = sys.executable, None
+    python, environment = require_python(), None
     if sys.platform == "win32" and sys.prefix != sys.base_prefix:
         # A venv's python.exe is a launcher. If it is killed while it starts the interpreter, that process survives
         # and keeps the pipes open. multiprocessing bypasses the launcher in the same way.
         python = getattr(sys, "_base_executable", python)
-        environment = os.environ | {"__PYVENV_LAUNCHER__": sys.executable}
+        environment = os.environ | {"__PYVENV_LAUNCHER__": require_python()}
     return Popen(  # noqa: S603  # our own interpreter and program
         (python, *_INTERPRETER_OPTIONS, "-c", _SUBPROCESS_SOURCE),
         env=environment,

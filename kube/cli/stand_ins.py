@@ -8,6 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from kube.base.process.interpreter import can_start_python
 from kube.cli.errors import CommandError
 
 PYTHON: Final = (sys.executable, "-P", "-m")
@@ -37,6 +38,8 @@ def write_wrapper_scripts(
     """
     if os.name == "nt":
         raise CommandError(f"kube {tool} writes shell scripts, which Windows can't start: use it in WSL")
+    if not can_start_python():
+        raise CommandError(f"kube {tool} needs a Python installation, which a packaged application lacks")
     remedy = "set HOME to a writable folder" if folder is None else "choose another --dir"
     if folder is None:
         # Test suites with different options may run concurrently, so each set of options gets its own

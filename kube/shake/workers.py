@@ -13,6 +13,7 @@ from typing import Final
 
 from kube.base.logging import ROOT
 from kube.base.process.child import Process, start_process
+from kube.base.process.interpreter import require_python
 from kube.base.process.machine_size import get_machine_cpus, get_machine_memory
 from kube.shake.core.capacity import CapacityEstimator
 from kube.shake.core.records import RecordedRun
@@ -52,7 +53,7 @@ class WorkerPool:
         descriptor, level = self._server_end.fileno(), logging.getLogger(ROOT).getEffectiveLevel()
         with self._server_end:
             self._server = await start_process(
-                *(sys.executable, "-c", _SERVER_CODE, str(descriptor), str(level), *map(str, sys.path)),
+                *(require_python(), "-c", _SERVER_CODE, str(descriptor), str(level), *map(str, sys.path)),
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 pass_fds=[descriptor],

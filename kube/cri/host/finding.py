@@ -5,6 +5,7 @@ import shlex
 import sys
 from typing import NamedTuple
 
+from kube.base.process.interpreter import can_start_python
 from kube.cri.interface import RuntimeServiceError
 
 
@@ -38,5 +39,7 @@ def with_sudo(command: str) -> str:
 
 
 def suggest_running_as_root(text: str, runtime: str = "oci") -> HostCheckResult:
+    if not can_start_python():
+        return HostCheckResult(text, "Run the application as root")
     command = f"sudo {shlex.quote(sys.executable)} -m kube up --runtime {runtime}"
     return HostCheckResult(text, "Run kube as root, for example", command)

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from kube.base.process.child import communicate_or_kill
+from kube.base.process.interpreter import require_python
 from kube.cri.host.diagnosis import check_overlay_support
 from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS, diagnose_userns_error
 from kube.cri.images.documents import ImageError
@@ -70,7 +71,7 @@ def _build_python_module_command(name: str) -> tuple[str, ...]:
     """Returns the command that runs a module of this package as a script. ``-S`` skips site-packages, for a
     faster start.
     """
-    return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
+    return require_python(), "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 
 
 async def _run_command(*command: str, stdin: IO[bytes] | None = None) -> bytes:

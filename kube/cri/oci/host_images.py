@@ -2,7 +2,6 @@
 
 import json
 import os
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 from subprocess import PIPE
@@ -10,6 +9,7 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
+from kube.base.process.interpreter import require_python
 from kube.base.unpatched import asyncio
 from kube.cri.images.image_root import ImageConfig, ImageRoot, ImageRootfsProvider
 from kube.cri.interface import (
@@ -156,7 +156,7 @@ async def mount_host_rootfs(
         "options": overlay_options_suffix(machine),
         "readonly": config.linux.security_context.readonly_rootfs,
     }
-    program = (sys.executable, "-I", "-S", host_root.__file__)
+    program = (require_python(), "-I", "-S", host_root.__file__)
     await machine.run(*program, stdin=json.dumps(plan).encode(), cwd=bundle)
     copies = {path: f"{bundle}/rootfs{host_root.KEPT}{path}" for path in kept}
     mounts = (
@@ -168,7 +168,7 @@ async def mount_host_rootfs(
 
 async def refresh_host_files(machine: NodeLinuxNamespaces) -> None:
     """Lets the node's containers see the files that were replaced on the host, until cancelled."""
-    process = await machine.spawn(sys.executable, "-I", "-S", host_root.__file__, "refresh", stdin=PIPE)
+    process = await machine.spawn(require_python(), "-I", "-S", host_root.__file__, "refresh", stdin=PIPE)
     try:
         await process.wait()
     finally:

@@ -6,7 +6,6 @@ Image volumes are mounted the same way, without the writable directory. Volumes 
 
 import os
 import posixpath
-import sys
 from collections.abc import Iterable, Sequence
 from itertools import chain
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.base.process.interpreter import require_python
 from kube.cri.host.paths import explain_missing_host_path
 from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.images.image_root import ImageRootfsProvider
@@ -75,7 +75,7 @@ async def copy_image_declared_volumes(
     pairs = [(path, str(bundle / "copies" / str(number))) for number, path in enumerate(sorted(missing))]
     if not pairs:
         return config
-    program = (sys.executable, "-I", "-S", image_files.__file__)
+    program = (require_python(), "-I", "-S", image_files.__file__)
     await machine.run(*program, str(bundle / "rootfs"), *chain.from_iterable(pairs))
     return replace(config, mounts=(*config.mounts, *(Mount(*pair) for pair in pairs)))
 

@@ -5,13 +5,13 @@ Bind mounts inside the node keep the namespaces alive (``/run/sandboxes`` and ``
 """
 
 import os
-import sys
 from asyncio.subprocess import DEVNULL
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Final
 
+from kube.base.process.interpreter import require_python
 from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.interface import DNSConfig, Mount, PodSandboxConfig
 from kube.cri.linux import NamespaceMode, UserNamespace
@@ -112,7 +112,7 @@ class SandboxManager:
             try:
                 process = await self._machine.spawn(
                     *("setsid", "--fork", "sh", "-ec", _START_PAUSE_SCRIPT, place),
-                    *(sys.executable, "-I", "-S", pause.__file__, f"{place}/root"),
+                    *(require_python(), "-I", "-S", pause.__file__, f"{place}/root"),
                     env={},
                     stdin=DEVNULL,
                     stdout=writing,

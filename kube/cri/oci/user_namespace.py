@@ -4,7 +4,6 @@ Image and volume files keep their owners on disk. Each container gets ID-mapped 
 """
 
 import os
-import sys
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from kube.base.process.interpreter import require_python
 from kube.cri.interface import ContainerConfig, MountPropagation
 from kube.cri.linux import UserNamespace
 from kube.cri.machine import NodeLinuxNamespaces
@@ -116,5 +116,5 @@ async def mount_idmapped(
     options = (
         f"lowerdir={':'.join(places) or 'l'},upperdir=upper,workdir=work{overlay_options_suffix(machine)}"
     )
-    program = (sys.executable, "-I", "-S", idmap.__file__, users.namespace, *chain.from_iterable(pairs))
+    program = (require_python(), "-I", "-S", idmap.__file__, users.namespace, *chain.from_iterable(pairs))
     await machine.run("sh", "-ec", _IDMAPPED_MOUNT_SCRIPT, options, *program, cwd=bundle)

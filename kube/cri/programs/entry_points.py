@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from kube.base.process.interpreter import require_python
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.programs.control import DEFAULT_PORT_VARIABLE, INTERFACE_VARIABLE
 from kube.cri.programs.rules import ImageRule
@@ -40,7 +41,9 @@ def get_python(rule: ImageRule) -> str:
 
 
 def build_entry_point(rule: ImageRule) -> list[str]:
-    return [get_python(rule), BOOTSTRAP_SCRIPT, rule.app] if rule.app else rule.argv
+    if not rule.app:
+        return rule.argv
+    return [get_python(rule) if rule.venv else require_python(), BOOTSTRAP_SCRIPT, rule.app]
 
 
 def select_variables(host: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:

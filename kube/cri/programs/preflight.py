@@ -3,7 +3,6 @@
 import os
 import re
 import subprocess
-import sys
 from collections.abc import Iterable
 from itertools import pairwise
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Final
 
 from kube.apimachinery.config_files import ConfigurationError
 from kube.base.logging import USER, get_logger
+from kube.base.process.interpreter import can_start_python
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.programs import entry_points
 from kube.cri.programs.rule_mounts import find_host_path, list_rule_mounts
@@ -85,7 +85,7 @@ def _find_program_problem(rule: ImageRule) -> str:
 
 
 def _find_module_problem(rule: ImageRule, variables: dict[str, str]) -> str:
-    if getattr(sys, "frozen", False):
+    if not can_start_python():
         return "a packaged application can't start Python: use a coroutine function or a command"
     if rule.working_dir or rule.mounts:  # the module may exist only in the pod
         return ""

@@ -1,6 +1,5 @@
 """Scripted logs, exec and attach for simulated containers."""
 
-import sys
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -14,6 +13,7 @@ from kube.base.concurrency.tasks import TaskOwner
 from kube.base.on_demand import LazyModule
 from kube.base.process.descriptors import are_file_descriptors_scarce, describe_shortage
 from kube.base.process.exit_codes import KILLED_EXIT_CODE
+from kube.base.process.interpreter import can_start_python, require_python
 from kube.base.streams import open_connection
 from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerState, RuntimeServiceError
@@ -163,6 +163,6 @@ def _simulate_in_container(container: SimulatedContainer, command: tuple[str, ..
 def _adapt_kubectl_cp(command: Sequence[str]) -> Sequence[str]:
     """A mount path is rewritten to the volume's directory, but kubectl expects the original one in the archive."""
     match command:
-        case ["tar", "cf", "-", path] if path.startswith("/") and not getattr(sys, "frozen", False):
-            return sys.executable, "-I", "-S", "-c", _ARCHIVE_SCRIPT, path, path.lstrip("/")
+        case ["tar", "cf", "-", path] if path.startswith("/") and can_start_python():
+            return require_python(), "-I", "-S", "-c", _ARCHIVE_SCRIPT, path, path.lstrip("/")
     return command

@@ -10,6 +10,7 @@ from typing import Final
 
 from kube.base.logging import Routine, get_logger
 from kube.base.process.child import Process
+from kube.base.process.interpreter import require_python
 from kube.base.unpatched import asyncio
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script
@@ -102,7 +103,7 @@ class NftablesProxier:
             return
         if self._process is None:
             self._process = await self._network.spawn(
-                *(sys.executable, "-I", "-S", session.__file__), stdin=PIPE, stdout=PIPE, stderr=PIPE
+                *(require_python(), "-I", "-S", session.__file__), stdin=PIPE, stdout=PIPE, stderr=PIPE
             )
         process, data = self._process, script.encode()
         assert process.stdin is not None

@@ -7,9 +7,9 @@ from base64 import b64encode
 from collections.abc import Sequence
 from pathlib import Path
 
+from kube.base.process.interpreter import can_start_python, require_python
 from kube.cri.interface import ContainerConfig
 from kube.cri.programs.processes import launcher
-from kube.cri.programs.processes.watchdog import can_run_scripts
 
 
 def write_kubeconfig(
@@ -40,8 +40,8 @@ def write_kubeconfig(
 
 def build_launcher_command() -> list[str]:
     """Returns an empty list where the ``launcher`` can't run."""
-    if sys.platform == "linux" and can_run_scripts():
-        return [sys.executable, "-I", "-S", launcher.__file__]
+    if sys.platform == "linux" and can_start_python():
+        return [require_python(), "-I", "-S", launcher.__file__]
     return []
 
 

@@ -3,7 +3,6 @@
 import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -11,6 +10,7 @@ from pathlib import Path
 from kube.api.types.core_v1 import Pod
 from kube.base.concurrency.offload import run_in_thread
 from kube.base.process.child import communicate_or_kill, start_process
+from kube.base.process.interpreter import can_start_python
 from kube.base.unpatched import asyncio
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.programs.directories import remove_tree
@@ -93,7 +93,7 @@ def _list_unsupported_paths(pod: Pod, container: ContainerConfig) -> list[str]:
 
 async def _try_to_mount(pod_dir: Path) -> str:
     if not build_launcher_command():
-        return "a packaged application can't mount" if getattr(sys, "frozen", False) else "that needs Linux"
+        return "that needs Linux" if can_start_python() else "a packaged application can't mount"
     if error := await _run_launcher("try", str(pod_dir)):
         return f"this machine denies mount namespaces ({error}): see kube doctor"
     return ""

@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from kube.base.process.interpreter import can_start_python, require_python
 from kube.cri.programs.processes.launcher import TOOLS_VARIABLE
-from kube.cri.programs.processes.watchdog import can_run_scripts
 
 _TOOLS: Final = ("pgrep", "pkill", "pidof", "killall")
 _WRAPPER: Final = Path(__file__).with_suffix(".sh")
@@ -21,7 +21,7 @@ _WRAPPER: Final = Path(__file__).with_suffix(".sh")
 
 def prepare_tools_dir(pod_dir: Path, container: str, mark: int, *, shares_processes: bool) -> Path | None:
     """Returns None where no wrapper can run. Raises OSError."""
-    if os.name == "nt" or not can_run_scripts():
+    if os.name == "nt" or not can_start_python():
         return None
     folder = pod_dir.absolute() / "tools" / container
     if not folder.exists():
@@ -35,7 +35,7 @@ def prepare_tools_dir(pod_dir: Path, container: str, mark: int, *, shares_proces
     (folder / "mark").write_text(str(mark))
     script = _WRAPPER.with_name("process_search.py")
     import_path = os.pathsep.join((str(Path(__file__).parents[4]), *map(os.path.abspath, sys.path)))
-    words = sys.executable, "-I", "-S", str(script), import_path, "*" if shares_processes else container
+    words = require_python(), "-I", "-S", str(script), import_path, "*" if shares_processes else container
     (folder / "command").write_bytes(os.fsencode(f'exec {shlex.join(words)} "${{0##*/}}" "$@"\n'))
     return folder
 

@@ -8,13 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from kube.base.process.forks import close_in_forks
+from kube.base.process.interpreter import can_start_python, require_python
 from kube.base.unpatched import asyncio
 from kube.cri.programs.processes import watchdog_script
-
-
-def can_run_scripts() -> bool:
-    """Returns False in a packaged application, where ``sys.executable`` would start the application again."""
-    return not getattr(sys, "frozen", False)
 
 
 class Watchdog:
@@ -24,11 +20,18 @@ class Watchdog:
 
     def watch_directories(self, directories: Iterable[Path]) -> None:
         """Starts the script unless it is running. Raises OSError."""
-        if not can_run_scripts():
+        if not can_start_python():
             return
         # On Windows, asyncio's selector loop can't start processes.
         self._process = self._process or subprocess.Popen(  # noqa: S603  # the script is part of this package
-            (sys.executable, "-I", "-S", watchdog_script.__file__, str(Path(__file__).parents[4]), *sys.path),
+            (
+                require_python(),
+                "-I",
+                "-S",
+                watchdog_script.__file__,
+                str(Path(__file__).parents[4]),
+                *sys.path,
+            ),
             bufsize=0,
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
