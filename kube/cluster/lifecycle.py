@@ -31,6 +31,7 @@ from kube.cluster.cleanup import ClusterCleanup
 from kube.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME, ClusterComponents
 from kube.cluster.config import ClusterConfig
 from kube.cluster.health.monitor import HealthMonitor
+from kube.cluster.host_store import guard_reserved_keys
 from kube.cluster.lease_renewals import LeaseRenewalSkipper
 from kube.cluster.membership.membership import Membership
 from kube.cluster.membership.registration import register_control_plane_instance
@@ -247,7 +248,7 @@ class ClusterLifecycle:
         return RunningCluster(
             system=self.system,
             store=store,
-            host_store=host_store,
+            host_store=host_store if host_store is self._config.store else guard_reserved_keys(host_store),
             api=self._api,
             components=components,
             membership=membership,

@@ -31,6 +31,7 @@ from kube.base.clock import LoopClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.cluster.cluster import Cluster, ClusterConfig
 from kube.cluster.config import default_node_config
+from kube.cluster.host_store import get_unguarded_store
 from kube.controllers.nodeipam import default_cluster_cidr
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.kubelet.config import KubeletConfig
@@ -495,7 +496,7 @@ class FaultInjectionTrial:
             # Include the children, because a predicate often drops the events of the object itself.
             if uids & {metadata.uid, *(each.uid for each in metadata.owner_references)}:
                 # Change only the resourceVersion. The operator might copy or hash even a temporary annotation.
-                await self.cluster.store.optimistic_put(
+                await get_unguarded_store(self.cluster.store).optimistic_put(
                     stored.key, stored.value, stored.mod_revision, stored.lease
                 )
 

@@ -311,7 +311,7 @@ async def test_odd_text_breaks_no_reader(tmp_path: Path):
     }
     old = encode(head | {"spec": {"config": config({"n": msgspec.Raw(b"1e400")})}})
     async with started(tmp_path) as (cluster, rest):
-        await cluster.store.put(b"/registry/deviceclasses/old", old)
+        await cluster.store.unguarded.put(b"/registry/deviceclasses/old", old)
         await asyncio.to_thread(attempt, rest)
 
 

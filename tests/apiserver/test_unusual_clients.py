@@ -152,7 +152,7 @@ async def test_a_crd_from_the_time_of_v1beta1_keeps_unknown_fields(server, schem
         "spec": spec,
     }
     key = b"/registry/apiextensions.k8s.io/customresourcedefinitions/things.a.example"
-    await server.cluster.store.put(key, json.dumps(crd).encode())
+    await server.cluster.store.unguarded.put(key, json.dumps(crd).encode())
     for condition in ("Established", "NonStructuralSchema"):
         await server.wait_for_condition(f"{CRDS}/things.a.example", condition)
     made = await server("POST", THINGS, THING | {"spec": {"a": 1, "b": 2}, "other": 3})
@@ -164,7 +164,7 @@ async def test_a_webhook_configuration_stored_as_v1beta1_can_be_read(server):
         "apiVersion": "admissionregistration.k8s.io/v1beta1",
         "kind": "ValidatingWebhookConfiguration",
     }
-    await server.cluster.store.put(
+    await server.cluster.store.unguarded.put(
         b"/registry/validatingwebhookconfigurations/a", json.dumps(stored).encode()
     )
     assert (await server("GET", f"{WEBHOOKS}/a"))["apiVersion"] == "admissionregistration.k8s.io/v1"
@@ -367,5 +367,7 @@ async def test_an_object_from_before_cluster_ips_or_data_source_ref_can_be_updat
         "metadata": {"name": "a", "namespace": "default"},
         "spec": spec,
     }
-    await server.cluster.store.put(f"/registry/{key}/default/a".encode(), json.dumps(stored).encode())
+    await server.cluster.store.unguarded.put(
+        f"/registry/{key}/default/a".encode(), json.dumps(stored).encode()
+    )
     assert {"clusterIPs", "dataSourceRef"} & (await server("PUT", f"{path}/a", stored))["spec"].keys()

@@ -29,7 +29,10 @@ async def start(cluster, *source, place="", has_data=True, kubectl=""):
     async with aclosing(StartupTaskRunner()) as steps:
         steps.has_data = has_data
         update = ManifestUpdate(
-            cluster.client, ManifestRecord(cluster.store, place, bool(place)), source, kubectl=kubectl
+            cluster.client,
+            ManifestRecord(cluster.store.unguarded, place, bool(place)),
+            source,
+            kubectl=kubectl,
         )
         if has_data:
             await update.apply_before_pods_start()
@@ -234,7 +237,7 @@ async def test_a_forbidden_read_of_a_dependency_fails_the_start_with_its_own_err
 async def test_a_record_without_uids_is_still_read(caplog):
     async with create_cluster(nodes=0) as cluster:
         await cluster.client.apply([build_setting(name, "1") for name in "ab"])
-        await cluster.store.put(
+        await cluster.store.unguarded.put(
             b"/kube-actors/manifest-objects/", b'[["configmap","default","a"],["configmap","default","b"]]'
         )
         await start(cluster, build_setting("a", "1"))

@@ -97,7 +97,7 @@ async def test_invalid_objects_of_earlier_releases_can_be_labelled_and_deleted()
                 metadata["namespace"] = "default"
             stored = {"apiVersion": resource.api_version, "kind": kind, "metadata": metadata}
             key = f"/registry/{resource.plural}/{'default/' if resource.namespaced else ''}A:"
-            await cluster.store.put(key.encode(), json.dumps(stored).encode())
+            await cluster.store.unguarded.put(key.encode(), json.dumps(stored).encode())
             labelled = await client.patch(kind, "A:", {"metadata": {"labels": {"a": "b"}}})
             assert labelled.metadata.labels == {"a": "b"}
             await client.delete(kind, "A:")

@@ -75,7 +75,7 @@ async def test_a_control_plane_whose_store_stops_with_it_does_not_announce_its_s
     monkeypatch.setattr(ControlPlaneRegistry, "mark_stopped", mark_stopped := AsyncMock())
     nodes = []
     async with Cluster(**BARE, etcd_listen=("127.0.0.1", 0)) as cluster:
-        await register(cluster.store, "peer")
+        await register(cluster.store.unguarded, "peer")
         await cluster.store.watch(NODE_KEY_PREFIX, prefix=True, sink=lambda batch: nodes.extend(batch.events))
     mark_stopped.assert_not_called()
     assert not any(b"Unknown" in each.kv.value for each in nodes)

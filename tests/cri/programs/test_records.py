@@ -119,7 +119,7 @@ async def test_records_are_inferred_from_pods_unless_the_user_deleted_them(is_of
         (record,) = await cluster.client.list("runtimeclasses")
         await cluster.client.delete(record)
         if is_of_older_release:
-            await cluster.store.delete_range(b"/kube-actors/programs-recorded")
+            await cluster.store.unguarded.delete_range(b"/kube-actors/programs-recorded")
     async with Cluster(data_dir=tmp_path) as cluster:
         if is_of_older_release:
             await wait_for_reason(cluster.client, "MissingProgram")
