@@ -19,6 +19,7 @@ from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
+from kube.base.arguments import require_lists
 from kube.base.callbacks import is_host_code, require_non_async_function
 from kube.base.concurrency.backpressure import Backlog
 from kube.base.concurrency.checkpoints import checkpoint
@@ -140,6 +141,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         for name, initializer in initializers.items():
             require_non_async_function(f"the initializer of {name}", initializer)
         self._initializers = initializers
+        require_lists("ControllerManager", controllers=controllers)
         self._names = select_enabled_controllers(initializers, controllers)
         self._detector = detector
         self._broadcaster: EventBroadcaster | None = None

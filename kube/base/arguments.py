@@ -47,6 +47,21 @@ _TYPE_DESCRIPTIONS: Final[Mapping[Any, str]] = {
     Collection: "a list",
     tuple: "a tuple",
 }
+_ORDERED_ARGUMENTS: Final = frozenset(
+    (
+        "command",
+        "dns_upstreams",
+        "host_images",
+        "modes",
+        "node_groups",
+        "nodes",
+        "pods",
+        "programs",
+        "up",
+        "zones",
+    )
+)
+"""The lists whose order has a meaning. A set would give them another order in each process."""
 _ARGUMENT_ALIASES: Final = {
     "ignore_not_found": "missing_ok",
     "labels": "label_selector",
@@ -132,10 +147,28 @@ def identity_converter(value: Any) -> Any:
     return value
 
 
+def require_lists(owner: str, /, **arguments: object) -> None:
+    """Raises TypeError for a value that iteration would misread: a string, a dict, or a set where order matters."""
+    __tracebackhide__ = True
+    for name, value in arguments.items():
+        is_unordered = name in _ORDERED_ARGUMENTS and isinstance(value, set | frozenset) and len(value) > 1
+        if is_unordered or _is_misread_as_list(value):
+            raise TypeError(f"{owner}: {name}: pass a list, not {type(value).__name__}")
+
+
+def _is_misread_as_list(value: object) -> bool:
+    """A string would be split into characters, and a dict would lose its values. "*", "" and {} are harmless."""
+    if isinstance(value, str | bytes):
+        return len(value) > 1
+    return isinstance(value, Mapping) and bool(value)
+
+
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Checks an argument's type and returns the value to use. Raises TypeError."""
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
+    if name in _ORDERED_ARGUMENTS and isinstance(value, set | frozenset):
+        require_lists(owner, **{name: value})
     why = _type_error_message(name, value, parameter.annotation)
     if not why:
         return value
@@ -247,9 +280,8 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    # Reject "abc" as a list, because it would be read as ["a", "b", "c"]. "*" and "" are harmless.
     if kind in _LIST_LIKE_TYPES:
-        return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
+        return isinstance(value, Collection) and not _is_misread_as_list(value)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from kube.base.arguments import require_lists
 from kube.base.durations import Span
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import start_child
@@ -66,6 +67,10 @@ def run_benchmark(
     ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server requires
     ``yes=True``, unless it is one of kube-actors or kind on this machine. Raises BenchmarkError.
     """
+    lists = {"up": up, "allow": allow}
+    require_lists(
+        "run_benchmark", **{name: each for name, each in lists.items() if not isinstance(each, str)}
+    )
     with tempfile.TemporaryDirectory(prefix="kube-bench-") as scratch:
         options = {
             "count": count,

@@ -9,6 +9,8 @@ from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
+from kube.base.arguments import require_lists
+
 Outcome = Literal["holds", "fails", "unchecked"]
 EXIT_STATUS: Final[dict[Outcome, int]] = {"holds": 0, "fails": 1, "unchecked": 3}
 
@@ -144,6 +146,7 @@ def compute_verdict(entries: Iterable[LedgerEntry]) -> Outcome:
 def parse_accepted_reasons(given: str | Iterable[str]) -> frozenset[str]:
     """Returns the reasons in strings such as ``volume,no-zone``. Raises ValueError for an unknown one."""
     texts = [given] if isinstance(given, str) else given
+    require_lists("simulate", accept=texts)
     names = frozenset(name for text in texts for name in text.replace(",", " ").split())
     if unknown := sorted(names - ACCEPTABLE_REASONS.keys()):
         raise ValueError(f"{unknown[0]} is not a reason: the choices are {', '.join(ACCEPTABLE_REASONS)}")

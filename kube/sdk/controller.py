@@ -15,7 +15,12 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import parse_label_selector
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.base.arguments import check_argument_types, explain_unknown_arguments, identity_converter
+from kube.base.arguments import (
+    check_argument_types,
+    explain_unknown_arguments,
+    identity_converter,
+    require_lists,
+)
 from kube.base.callbacks import require_non_async_function
 from kube.base.concurrency.tasks import finish_despite_cancellation
 from kube.base.durations import Span, parse_positive_duration
@@ -101,6 +106,7 @@ class Controller[T: HasMetadata = Any]:
             raise ValueError(f"workers is 1 or more, not {workers}")
         if isinstance(namespaces, str) or not all(namespaces):
             raise TypeError(f'namespaces is a list of names, as in namespaces=["shop"], not {namespaces!r}')
+        require_lists("Controller", owns=owns, namespaces=namespaces)
         self._namespaces = tuple(dict.fromkeys(namespaces))
         self._label_selector = build_request_options(label_selector=label_selector).label_selector
         parse_label_selector(self._label_selector)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from kube.base.arguments import require_lists
 from kube.base.durations import parse_positive_duration
 from kube.cluster.config import ClusterConfig
 from kube.sdk.client import Client
@@ -148,5 +149,6 @@ def build_settings(**given: Any) -> ShakeSettings:
     for name in ("ignore", "only"):
         if isinstance(given[name], str):
             given[name] = [given[name]]
+        require_lists("shake", **{name: given[name]})
     given["min_coverage"] = _parse_share(given["min_coverage"])
     return ShakeSettings(**given)

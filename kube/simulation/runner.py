@@ -6,6 +6,7 @@ from collections.abc import Coroutine, Sequence
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
+from kube.base.arguments import require_lists
 from kube.base.on_demand import LazyModule
 from kube.simulation.loop import VirtualTimeLoop, run_on_loop
 
@@ -59,6 +60,7 @@ def create_loop(
 def _check_module_names(argument: str, names: Sequence[str], *, patch: bool) -> None:
     if isinstance(names, str):
         raise TypeError(f"{argument} is a list of names: write [{names!r}]")
+    require_lists("the simulation", **{argument: names})
     for name in names:
         if not patch:
             raise ValueError(f"{argument} has no effect without patch=True")

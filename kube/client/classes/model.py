@@ -11,7 +11,7 @@ from msgspec import Meta, Struct, StructMeta
 
 from kube.apimachinery.meta.struct import ApiStruct, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.arguments import unknown_argument_error
+from kube.base.arguments import require_lists, unknown_argument_error
 from kube.base.settings import (
     check_fields,
     warn_if_negative,
@@ -110,6 +110,7 @@ class CrdOptions(TypedDict, total=False):
 
 
 _NOT_INHERITED: Final = ("kind", "plural", "short_names")
+_LIST_OPTIONS: Final = ("categories", "columns", "rules", "selectable_fields", "short_names")
 _STRUCT_OPTIONS: Final = ("cache_hash", "dict", "eq", "frozen", "gc", "kw_only", "order", "rename", "weakref")
 
 _GIVEN_FIELDS: Final[dict[int, tuple[object, tuple[str, ...]]]] = {}
@@ -134,6 +135,7 @@ class _ModelMeta(StructMeta):
         if namespace.get("__module__") != __name__:
             for key in given.keys() - _STRUCT_OPTIONS:
                 raise unknown_argument_error(f"class {name}", key, known)
+        require_lists(f"class {name}", **{key: options.get(key) for key in _LIST_OPTIONS})
         if "group" in options:
             bases = (cls._build_base_with_type_meta(bases, options.setdefault("kind", name), options),)
         namespace["_options"] = MappingProxyType(options)

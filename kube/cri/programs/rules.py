@@ -12,6 +12,7 @@ from msgspec.structs import force_setattr
 
 from kube.api.helpers.images import parse_image_name
 from kube.apimachinery.meta.struct import EMPTY_MAP
+from kube.base.arguments import require_lists
 from kube.base.cache import memoize
 from kube.base.paths import expand_path
 from kube.base.settings import check_fields
@@ -203,6 +204,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 def _to_words(command: Any) -> tuple[str, ...]:
+    require_lists("ImageRule", command=command)
     return tuple(map(os.fspath, [command] if isinstance(command, os.PathLike) else command))
 
 

@@ -6,7 +6,7 @@ from math import ceil
 from typing import Any, Concatenate, Final, Literal, NamedTuple, get_type_hints
 
 from kube.apimachinery.labels import parse_label_selector
-from kube.base.arguments import explain_unknown_arguments
+from kube.base.arguments import explain_unknown_arguments, require_lists
 from kube.base.durations import Span, parse_positive_duration
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T, get_api_version_and_kind, is_user_class
@@ -71,6 +71,7 @@ class Webhook[T: HasMetadata = Any]:
             raise TypeError("a Webhook needs a function: pass default, validate or convert")
         if not operations or not set(operations) <= {"CREATE", "UPDATE", "DELETE"}:
             raise ValueError(f'operations is a list of "CREATE", "UPDATE" and "DELETE", not {operations!r}')
+        require_lists("Webhook", convert=convert, operations=operations)
         if failure_policy not in ("Fail", "Ignore"):
             raise ValueError(f'failure_policy is "Fail" or "Ignore", not {failure_policy!r}')
         seconds = ceil(parse_positive_duration(timeout, "the timeout"))

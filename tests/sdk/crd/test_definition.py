@@ -167,7 +167,7 @@ def test_a_type_without_a_structural_schema_is_refused_with_the_name_of_the_fiel
         ({"group": "example"}, "at least one dot"),
         ({"group": "a.b", "plurals": "x"}, "did you mean plural"),
         ({"group": "a.b", "scope": "cluster"}, '"Cluster", "Namespaced"'),
-        ({"group": "a.b", "short_names": "th"}, "shortNames"),
+        ({"group": "a.b", "short_names": "th"}, "short_names: pass a list"),
         ({"group": "a.b", "rules": ["self.a"]}, "cel_rule"),
         ({"group": "a.b", "columns": [PrinterColumn("A", ".spec.min_replicas")]}, "no field .* minReplicas"),
         ({"group": "a.b", "scale": ScaleSubresource(".spec.image")}, "type integer at .spec.image"),
