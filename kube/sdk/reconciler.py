@@ -9,7 +9,6 @@ from itertools import islice
 from math import inf
 from typing import Any, Final, cast
 
-from kube.actors.controller import MAX_DELAY_SECONDS
 from kube.actors.informer import InformerFactory
 from kube.api.resources import Resource
 from kube.apimachinery.errors import NotFoundError
@@ -299,7 +298,7 @@ async def _call_function(function: Reconcile[Any], obj: Any, client: Client) -> 
     if delay is None:
         return Result()
     if isinstance(delay, timedelta):
-        delay = min(delay.total_seconds(), MAX_DELAY_SECONDS)
+        return Result(delay.total_seconds() if delay > timedelta() else _OVERDUE_DELAY_SECONDS)
     if not isinstance(delay, bool) and isinstance(delay, int | float) and -inf < delay <= 0:
         return Result(_OVERDUE_DELAY_SECONDS)
     name = getattr(function, "__name__", function)
