@@ -227,10 +227,11 @@ async def wait_until_seen_and_time_out(client):
 async def test_a_watch_and_an_informer_go_on_after_an_object_that_does_not_fit(client, caplog):
     await client.apply([OPEN_CRD, stored("bad", image=7), site("first")])
     async with client.watch(Site) as events, Informer(client, Site) as sites:
-        await sites.wait_synced()
+        with pytest.raises(ClassMismatchError, match="default/bad"):
+            await sites.wait_synced()
         broken = await client.patch("sites", "first", {"spec": {"image": 7}})
         await sites.wait_reached(broken.metadata.resource_version)
-        assert [each.spec.image for each in sites.lister] == ["nginx"]
+        assert sites.lister.get("default", "first").spec.image == "nginx"
         await client.delete(broken)
         fixed = await client.patch(Site, "bad", {"spec": {"image": "fixed"}})
         found = [await anext(events) for _ in range(3)]

@@ -26,7 +26,6 @@ Checkpoint = Callable[[], Awaitable[None]]
 """Lets other tasks run during the conversion of a long list."""
 _MAX_RECENT_OBJECTS: Final = 16
 _ITEMS_PER_CHECKPOINT: Final = 64
-_ABSENT: Final = object()
 
 
 def report_mismatch(error: ClassMismatchError) -> None:
@@ -37,7 +36,7 @@ class ClassTransport:
     """Converts the bodies and responses of requests for the kind that ``cls`` describes.
 
     A request raises ClassMismatchError if the response does not fit the class. Watches log such an object
-    and go on. So do lists without ``needs_whole_lists``, because one object must not stop an informer.
+    and go on. So do lists without ``needs_whole_lists``, because an informer must see the object's correction.
     """
 
     def __init__(
@@ -57,9 +56,11 @@ class ClassTransport:
         self._checkpoint = checkpoint
         self._needs_whole_lists = needs_whole_lists
         self._last: dict[Key, Any] = {}
-        """The last instance of each listed or watched object, or None if it has never fitted. When an informer
-        lists again, it stands in for a version that does not fit, which would otherwise look like a deletion.
+        """The last instance of each listed or watched object. When an informer lists again, it stands in for a
+        version that does not fit, which would otherwise look like a deletion.
         """
+        self.left_out: dict[Key, ClassMismatchError] = {}
+        """The existing objects that have never fitted, and are therefore in no list or event."""
 
     async def call(self, request: ApiRequest) -> Any:
         if isinstance(request.body, self._cls):
@@ -128,7 +129,7 @@ class ClassTransport:
 
     async def _convert_list(self, listed: ObjectList[Any]) -> ObjectList[Any]:
         items: list[Any] = []
-        skipped = []
+        left_out = {}
         for number, each in enumerate(listed, 1):
             if self._checkpoint is not None and number % _ITEMS_PER_CHECKPOINT == 0:
                 await self._checkpoint()
@@ -141,16 +142,21 @@ class ClassTransport:
                     )
                     raise
                 report_mismatch(error)
-                skipped.append(error.key)
                 earlier = self._last.get(error.key)
                 if earlier is not None and earlier.metadata.uid == each.metadata.uid:
                     items.append(earlier)
+                else:
+                    left_out[error.key] = error
         self._last.clear()
-        self._last |= dict.fromkeys(skipped) | {meta_namespace_key(each): each for each in items}
+        self._last |= {meta_namespace_key(each): each for each in items}
+        self.left_out.clear()
+        self.left_out |= left_out
         return replace(listed, items=tuple(items))
 
     async def watch(self, request: ApiRequest, sink: WatchSink) -> WatchHandle:
-        converter = _ConvertingSink(sink, self._cls, self._last, request.options.allow_watch_bookmarks)
+        converter = _ConvertingSink(
+            sink, self._cls, self._last, self.left_out, request.options.allow_watch_bookmarks
+        )
         return await self._inner.watch(request, converter)
 
     async def aclose(self) -> None:
@@ -166,10 +172,18 @@ class _ConvertingSink:
     the last state that did fit.
     """
 
-    def __init__(self, inner: WatchSink, cls: type, last: dict[Key, Any], has_bookmarks: bool) -> None:
+    def __init__(
+        self,
+        inner: WatchSink,
+        cls: type,
+        last: dict[Key, Any],
+        left_out: dict[Key, ClassMismatchError],
+        has_bookmarks: bool,
+    ) -> None:
         self._inner = inner
         self._cls = cls
         self._last = last
+        self._left_out = left_out
         self._has_bookmarks = has_bookmarks
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
@@ -178,18 +192,22 @@ class _ConvertingSink:
         converted = [found for each in events if (found := self._convert(each, changes)) is not None]
         if converted and not self._inner.deliver(converted):
             return False
-        self._last |= changes
-        for key in [key for key, obj in changes.items() if obj is _ABSENT]:
-            del self._last[key]
+        for key, state in changes.items():
+            self._last.pop(key, None)
+            self._left_out.pop(key, None)
+            if isinstance(state, ClassMismatchError):
+                self._left_out[key] = state
+            elif state is not None:
+                self._last[key] = state
         return True
 
     def _convert(self, event: AnyWatchEvent, changes: dict[Key, Any]) -> AnyWatchEvent | None:
         if event.type == BOOKMARK:
             return event
         key = meta_namespace_key(event.object)
-        earlier = changes.get(key, self._last.get(key, _ABSENT))
+        earlier = changes.get(key, self._last.get(key, self._left_out.get(key)))
         if event.type == DELETED:
-            changes[key] = _ABSENT
+            changes[key] = None
         try:
             obj: Any = codec.decode(self._cls, event.object)
         except ClassMismatchError as error:
@@ -197,12 +215,13 @@ class _ConvertingSink:
                 return replace(event, object=replace(cast("Any", earlier), metadata=event.object.metadata))
             report_mismatch(error)
             if event.type == ADDED:
-                changes[key] = None
+                changes[key] = error
             return replace(event, type=BOOKMARK) if self._has_bookmarks else None
         if event.type == DELETED:
             return replace(event, object=obj)
         changes[key] = obj
-        return replace(event, type=ADDED if earlier is None else event.type, object=obj)
+        was_left_out = isinstance(earlier, ClassMismatchError)
+        return replace(event, type=ADDED if was_left_out else event.type, object=obj)
 
     def closed(self, error: ApiError | None) -> None:
         self._inner.closed(error)
