@@ -16,6 +16,7 @@ from kube.client.errors import ClassMismatchError
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import get_api_version_and_kind
 
+MAP_TYPES: Final = (inspect.DictType, inspect.FrozenDictType)
 RECORD_TYPES: Final = (inspect.StructType, inspect.DataclassType, inspect.TypedDictType)
 """The types that are JSON objects with named fields."""
 _ERROR_WITH_PATH: Final = re.compile(r"(.*) - at `\$\.?(.*)`", re.DOTALL)
@@ -159,7 +160,7 @@ def _normalize(value: Any, info: inspect.Type) -> Any:
             for each in info.fields
             if (name := each.encode_name) in value and (value[name] is not None or is_nullable(each.type))
         }
-    if isinstance(value, dict) and isinstance(info, inspect.DictType):
+    if isinstance(value, dict) and isinstance(info, MAP_TYPES):
         return {key: _normalize(item, info.value_type) for key, item in value.items()}
     if isinstance(value, list) and isinstance(info, inspect.CollectionType):
         return [_normalize(item, info.item_type) for item in value]

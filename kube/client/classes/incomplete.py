@@ -11,7 +11,7 @@ from msgspec import UNSET, inspect
 
 from kube.client.classes import codec
 from kube.client.classes.model import Model
-from kube.client.classes.unchecked import SCALAR_EXAMPLES, build_collection
+from kube.client.classes.unchecked import SCALAR_EXAMPLES, build_collection, build_map
 
 
 def has_all_defaults(obj: Any, tree: Mapping[str, Any]) -> bool:
@@ -53,8 +53,8 @@ def build_placeholder(info: inspect.Type, *, is_zero: bool = True) -> Any:
         return info.cls(**{each.name: build_placeholder(each.type, is_zero=is_zero) for each in fields})
     if isinstance(info, inspect.CollectionType):
         return build_collection(info, [] if is_zero else [build_placeholder(info.item_type)])
-    if isinstance(info, inspect.DictType):
-        return {} if is_zero else {"1": build_placeholder(info.value_type)}
+    if isinstance(info, codec.MAP_TYPES):
+        return build_map(info, {} if is_zero else {"1": build_placeholder(info.value_type)})
     examples: Any = SCALAR_EXAMPLES.get(type(info), (None, 1))
     if isinstance(info, inspect.LiteralType | inspect.EnumType):
         examples = info.values if isinstance(info, inspect.LiteralType) else list(info.cls)

@@ -14,7 +14,7 @@ from msgspec import inspect
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.meta.v1 import Condition
 from kube.apimachinery.serializer import encode, is_json_equal
-from kube.client.classes.codec import RECORD_TYPES, decode_value, is_empty, to_tree, unwrap
+from kube.client.classes.codec import MAP_TYPES, RECORD_TYPES, decode_value, is_empty, to_tree, unwrap
 
 _ANY = inspect.AnyType()
 
@@ -49,7 +49,7 @@ def _may_hide_fields(stored: Any) -> bool:
 
 def _merge_objects(stored: Any, seen: Any, new: Any, info: inspect.Type, path: str) -> dict[str, Any]:
     types = {each.encode_name: each.type for each in info.fields} if isinstance(info, RECORD_TYPES) else {}
-    other = info.value_type if isinstance(info, inspect.DictType) else _ANY
+    other = info.value_type if isinstance(info, MAP_TYPES) else _ANY
     merged = {key: value for key, value in stored.items() if key not in seen}
     for key, value in new.items():
         if key in stored and key in seen:

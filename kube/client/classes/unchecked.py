@@ -82,8 +82,9 @@ class UncheckedDecoder:
             return self._decode_record(info, value, path)
         if isinstance(info, inspect.CollectionType) and isinstance(value, list):
             return build_collection(info, [self._decode_value(info.item_type, each, path) for each in value])
-        if isinstance(info, inspect.DictType) and isinstance(value, dict):
-            return {key: self._decode_value(info.value_type, each, path) for key, each in value.items()}
+        if isinstance(info, codec.MAP_TYPES) and isinstance(value, dict):
+            items = {key: self._decode_value(info.value_type, each, path) for key, each in value.items()}
+            return build_map(info, items)
         with suppress(msgspec.ValidationError, KeyError):
             plain = getattr(info, "cls", None) or type(SCALAR_EXAMPLES[type(info)][0])
             return codec.decode_value(plain, value)
@@ -92,6 +93,10 @@ class UncheckedDecoder:
 
 def build_collection(info: inspect.CollectionType, items: list[Any]) -> Any:
     return _COLLECTIONS.get(type(info), list)(items)
+
+
+def build_map(info: inspect.Type, items: dict[str, Any]) -> Mapping[str, Any]:
+    return frozendict(items) if isinstance(info, inspect.FrozenDictType) else items
 
 
 @codec.cache_by_class

@@ -88,7 +88,7 @@ def _build_non_null_schema(info: inspect.Type, path: str, parents: tuple[type, .
             return _build_record(info, path, parents)
         case inspect.CollectionType():
             return _build_list(info, path, parents)
-        case inspect.DictType():
+        case inspect.DictType() | inspect.FrozenDictType():
             return _build_map(info, path, parents)
         case inspect.LiteralType() | inspect.EnumType():
             return _build_enum(info.values if isinstance(info, inspect.LiteralType) else info.cls, path)
@@ -186,7 +186,9 @@ def _build_list(info: inspect.CollectionType, path: str, parents: tuple[type, ..
     return schema
 
 
-def _build_map(info: inspect.DictType, path: str, parents: tuple[type, ...]) -> Schema:
+def _build_map(
+    info: inspect.DictType | inspect.FrozenDictType, path: str, parents: tuple[type, ...]
+) -> Schema:
     if info.key_type not in (inspect.StrType(), inspect.AnyType()):
         _refuse(path, "the keys of a map are plain strings: restrict them with a cel_rule")
     schema = {"type": "object", **_build_length_limits(info, "Properties")}
