@@ -143,6 +143,15 @@ def needs_attention(obj: Any, *, is_custom: bool) -> bool:
     return not is_ready(obj)
 
 
+def has_rollout_failed(obj: Any) -> bool:
+    """Returns whether the latest rollout of a Deployment has exceeded its progress deadline."""
+    is_observed = _count(obj, "observedGeneration") >= (_get(obj, "metadata", "generation") or 0)
+    return is_observed and any(
+        (_get(each, "type"), _get(each, "reason")) == ("Progressing", "ProgressDeadlineExceeded")
+        for each in _list_conditions(obj)
+    )
+
+
 def _is_rolled_out(obj: Any) -> bool:
     """Unlike kubectl, this also waits for a scale-down, and for the minReadySeconds of a StatefulSet."""
     if _get(obj, "kind") == "DaemonSet":

@@ -25,6 +25,7 @@ from kube.client.interface import (
     Verb,
 )
 from kube.client.kinds import Kind, T, is_user_class, resolve_resource, resource_for_kind
+from kube.client.namespaces import get_own_namespace, require_same_namespace
 
 if TYPE_CHECKING:
     from kube.api.types.authentication_v1 import TokenRequest
@@ -479,6 +480,12 @@ class TypedClient:
     def _resolve_namespace(self, resource: Resource, namespace: str | None) -> str:
         return namespace or self.namespace if resource.namespaced else ""
 
+    def _choose_namespace(self, resource: Resource, argument: str | None, own: str | None) -> str:
+        """Returns the namespace for an object that may name its ``own``. Raises ApiError (400) if the two differ."""
+        if argument and resource.namespaced:
+            require_same_namespace(resource.kind, argument, own)
+        return self._resolve_namespace(resource, argument or own)
+
     def _send_write(
         self,
         verb: Verb,
@@ -501,7 +508,7 @@ class TypedClient:
         request = ApiRequest(
             verb=verb,
             resource=resource,
-            namespace=self._resolve_namespace(resource, namespace or metadata.namespace),
+            namespace=self._choose_namespace(resource, namespace, metadata.namespace),
             name=metadata.name if verb == "update" else "",
             subresource=subresource,
             body=obj if body is None else body,
@@ -527,6 +534,8 @@ class TypedClient:
         if not name:
             raise ValueError("resource name may not be empty")
         resource = self.resource(kind)
+        if verb in ("create", "update"):
+            namespace = self._choose_namespace(resource, namespace, get_own_namespace(body))
         request = ApiRequest(
             verb=verb,
             resource=resource,

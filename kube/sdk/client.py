@@ -178,7 +178,7 @@ class Client(TypedClient):
         self._close_callbacks: list[Callable[[], None]] = []
         self._is_closed = False
         self._create_impersonating_client: Callable[[str, tuple[str, ...]], Client] | None = None
-        """Set by the cluster of an in-process client."""
+        """Set by the cluster of an in-process client, and by ``as_user``."""
         self._impersonating: dict[tuple[str, tuple[str, ...]], Client] = {}
 
     if not TYPE_CHECKING:  # hide __getattr__ so that type checkers report misspelled attributes
@@ -213,7 +213,8 @@ class Client(TypedClient):
     def as_user(self, user: str, *, groups: Sequence[str] = ()) -> "Client":
         """Returns a client that impersonates a user, as ``kubectl --as`` and ``--as-group`` do. It closes with this one.
 
-        A ServiceAccount is the user ``system:serviceaccount:NAMESPACE:NAME``.
+        A ServiceAccount is the user ``system:serviceaccount:NAMESPACE:NAME``. The kubeconfig's ``as-uid`` and
+        ``as-user-extra`` still apply, and its ``as-groups`` unless you pass ``groups``.
         """
         key = user, (groups,) if isinstance(groups, str) else tuple(groups)
         if not all(each.strip() and each.isprintable() for each in (user, *key[1])):
@@ -229,15 +230,13 @@ class Client(TypedClient):
     def _impersonate_over_http(self, user: str, groups: tuple[str, ...]) -> "Client":
         if self._http is None:
             raise TypeError("this transport can't impersonate: use Cluster.client or Client.from_kubeconfig")
-        connection = replace(
-            self._http.connection,
-            impersonate_user=user,
-            impersonate_groups=groups,
-            impersonate_uid="",
-            impersonate_extra={},
-        )
+        own = self._http.connection
+        connection = replace(own, impersonate_user=user, impersonate_groups=groups or own.impersonate_groups)
         transport = HTTPTransport(connection, credentials=self._http._plugin)  # noqa: SLF001  # shares renewed credentials
-        return Client(transport, namespace=self.namespace)
+        client = Client(transport, namespace=self.namespace)
+        # A further as_user starts from the kubeconfig again, and not from these groups.
+        client._create_impersonating_client = self._impersonate_over_http
+        return client
 
     async def aclose(self) -> None:
         """Closes the transport. Open watches stop, and new watches and waits raise ConnectionFailedError."""
@@ -433,10 +432,10 @@ class Client(TypedClient):
         source is a dict, a typed object, a ``CustomResource`` class (for its CRD), a YAML or JSON string, a file
         or directory path, or a list of these.
 
-        Namespaces and CRDs are applied first. ``namespace`` is the default for objects without one, and
-        ``force`` takes ownership of fields from other managers. If the source is invalid, raises ApiError
-        (400) before anything is written. If the server rejects an object, stops there and raises the server's
-        error.
+        Namespaces and CRDs are applied first. Objects without a namespace go into ``namespace``, and
+        ``force`` takes ownership of fields from other managers. If the source is invalid or an empty manifest, or an
+        object names another namespace, raises ApiError (400) before anything is written. If the server rejects an
+        object, stops there and raises the server's error.
 
         ``owner`` becomes the controller of the objects, so they default to its namespace and are deleted with
         it. ``field_manager`` defaults to ``kube-actors``, or to the controller's name inside a
@@ -452,6 +451,7 @@ class Client(TypedClient):
             subresource=subresource,
         )
         items = list(sources.read_objects(source))
+        await manifests.require_namespace(self._kinds.resolve_gvk, items, namespace)
         if not force:
             await manifests.require_complete_classes(self.get, items)
         if owner is not None:
@@ -498,14 +498,13 @@ class Client(TypedClient):
         always treated as manifest content, never as a path. ``source`` names the manifest in error messages.
         """
 
-        async def write(item: "sources.ManifestItem", obj: Any, dry_run: bool) -> Any:
-            return await self.create(
-                item.tree, namespace=obj.metadata.namespace or namespace, dry_run=dry_run
-            )
+        async def write(item: "sources.ManifestItem", _: Any, dry_run: bool) -> Any:
+            return await self.create(item.tree, namespace=namespace, dry_run=dry_run)
 
         items = list(
             sources.read_objects(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
         )
+        await manifests.require_namespace(self._kinds.resolve_gvk, items, namespace)
         return tuple(
             await manifests.validate_and_write_items(
                 items, self._decode_manifest_item, write, dry_run=dry_run
@@ -845,8 +844,9 @@ class Client(TypedClient):
         With ``label_selector`` instead of a name, waits until at least one object matches and all matches
         satisfy the predicate, and returns them all. The wait survives server restarts. After ``timeout``,
         raises a TimeoutError that describes the last observed state and why the object's pods are not
-        running. It raises the subclass WaitFailedError at once if a Job or a pod has finished in another state than the awaited one,
-        or if its end is awaited and nothing says how its simulated container exits.
+        running. It raises the subclass WaitFailedError at once if a rollout has exceeded its progress deadline, if a Job
+        or a pod has finished in another state than the awaited one, or if its end is awaited and nothing says how its
+        simulated container exits.
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
@@ -1170,7 +1170,7 @@ class Client(TypedClient):
         self, given: Any, name: str, namespace: str | None
     ) -> tuple[Resource, str, str]:
         """Returns the resource, name and namespace that a ``Target`` refers to."""
-        given_name = name
+        given_name, own_namespace = name, ""
         if models.is_kubernetes_client_model(given):
             given = models.to_manifest(given)
         if isinstance(given, Mapping):
@@ -1180,7 +1180,7 @@ class Client(TypedClient):
             )
             if isinstance(metadata, ObjectMeta):
                 metadata = convert.to_dict(metadata)
-            name, namespace = metadata.get("name", ""), namespace or metadata.get("namespace")
+            name, own_namespace = metadata.get("name", ""), metadata.get("namespace", "")
         elif isinstance(given, str) and not name:
             kind, _, name = given.partition("/")
             resource = await self.discover(kind)
@@ -1191,14 +1191,14 @@ class Client(TypedClient):
             if not (hasattr(given, "api_version") and hasattr(given.metadata, "namespace")):
                 models.reject_foreign_object(given)
             resource = await self._kinds.resolve_gvk(given.api_version, given.kind)
-            name, namespace = given.metadata.name, namespace or given.metadata.namespace
+            name, own_namespace = given.metadata.name, given.metadata.namespace
         if given_name and given_name != name:
             raise TypeError(
                 f"the object is named {name!r}, not {given_name!r}: pass only the object, or a kind and a name"
             )
         if not name:
             raise ValueError("resource name may not be empty")
-        return resource, name, self._resolve_namespace(resource, namespace)
+        return resource, name, self._choose_namespace(resource, namespace, own_namespace)
 
     async def _resolve_scalable_target(
         self, given: Any, name: str, namespace: str | None
@@ -1265,6 +1265,9 @@ class Client(TypedClient):
                 body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
             elif unknown is not None and options.field_validation == "Warn":
                 warnings += unknown.message.split("; ")
+            elif not options.field_validation and not self._lookup_resource(obj).is_custom:
+                # An older server may lack a field that this client knows.
+                options = replace(options, field_validation="Strict")
         elif type(obj) not in self._resources_by_type:
             await self._discover_object_kind(obj)
         try:

@@ -5,9 +5,11 @@ from contextlib import contextmanager
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
+from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.classes import codec
+from kube.client.namespaces import get_own_namespace, require_same_namespace
 from kube.sdk.crd.replacement import require_all_fields
 from kube.sdk.sources import KINDS_APPLIED_FIRST, ManifestItem
 
@@ -41,7 +43,7 @@ async def apply(
         metadata = {key: value for key, value in item.tree["metadata"].items() if key != "managedFields"}
         body = {**item.tree, "metadata": metadata}
         try:
-            return await patch(obj, body, namespace=obj.metadata.namespace or namespace, dry_run=dry_run)
+            return await patch(obj, body, namespace=namespace, dry_run=dry_run)
         except ApiError as error:
             if isinstance(error, ConflictError) and error.has_cause("FieldManagerConflict"):
                 error.add_note(f"pass force=True to take these fields of {obj!r}")
@@ -54,6 +56,36 @@ async def apply(
         [items[index] for index in order], decode, write, dry_run=dry_run
     )
     return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
+
+
+async def require_namespace(
+    resolve: Callable[[str, str], Awaitable[Resource]], items: Sequence[ManifestItem], namespace: str | None
+) -> None:
+    """Raises ApiError (400) if an item of a namespaced kind names another namespace than the call."""
+    if not namespace:
+        return
+    for item in items:
+        own = get_own_namespace(item.tree)
+        if own not in ("", namespace) and await _is_namespaced(resolve, item, items):
+            require_same_namespace(item.type[1], namespace, own)
+
+
+async def _is_namespaced(
+    resolve: Callable[[str, str], Awaitable[Resource]], item: ManifestItem, items: Sequence[ManifestItem]
+) -> bool:
+    """The server does not know a kind yet whose CRD is among ``items``."""
+    api_version, kind = item.type
+    for each in items:
+        match each.tree:
+            case {
+                "kind": "CustomResourceDefinition",
+                "spec": {"group": group, "names": {"kind": defined}, "scope": scope},
+            } if (group, defined) == (api_version.rpartition("/")[0], kind):
+                return bool(scope == "Namespaced")
+    try:
+        return (await resolve(api_version, kind)).namespaced
+    except LookupError:  # decoding the item reports this, with its line number
+        return False
 
 
 async def require_complete_classes(get: Callable[..., Awaitable[Any]], items: Sequence[ManifestItem]) -> None:

@@ -104,14 +104,40 @@ class ManifestItem(NamedTuple):
             return decoded.object, error
 
 
+class _EmptyManifest(NamedTuple):
+    name: str
+
+
+type _Parts = Iterator[ManifestItem | _EmptyManifest]
+
+
 def read_objects(
-    source: Any, name: str = "the manifest", warn: Callable[[str], None] | None = None
+    source: Any,
+    name: str = "the manifest",
+    warn: Callable[[str], None] | None = None,
+    *,
+    may_be_empty: bool = False,
 ) -> Iterator[ManifestItem]:
     """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
     (400), OSError or TypeError.
 
     A repeated YAML key is an error. If ``warn`` is given, it is a warning, and the last value wins as with kubectl.
+    Also as with kubectl, an empty manifest is an error unless another one has objects.
     """
+    empty = []
+    for part in _read_source(source, name, warn):
+        if isinstance(part, _EmptyManifest):
+            empty.append(part.name)
+        else:
+            may_be_empty = True
+            yield part
+    if empty and not may_be_empty:
+        raise bad_request(f"{empty[0]} has no objects: check the command or template that has written it")
+    for each in empty:
+        warn_of_empty_manifest(each)
+
+
+def _read_source(source: Any, name: str, warn: Callable[[str], None] | None) -> _Parts:
     if isinstance(source, os.PathLike) or (
         isinstance(source, str) and not _MANIFEST_TEXT_PATTERN.search(source)
     ):
@@ -144,7 +170,7 @@ def read_objects(
         yield from _read_iterable(source, name, warn)
 
 
-def _read_iterable(source: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:
+def _read_iterable(source: Any, name: str, warn: Callable[[str], None] | None) -> _Parts:
     models.reject_foreign_object(source)  # a pydantic model is iterable
     if not isinstance(source, Iterable):
         raise TypeError(
@@ -154,7 +180,7 @@ def _read_iterable(source: Any, name: str, warn: Callable[[str], None] | None) -
     sources = list(source)
     classes = [each for each in sources if is_user_class(each)]
     for each in sources:
-        yield from _build_crds(classes, only=each) if is_user_class(each) else read_objects(each, name, warn)
+        yield from _build_crds(classes, only=each) if is_user_class(each) else _read_source(each, name, warn)
 
 
 def _build_crds(classes: list[type], only: type | None = None) -> Iterator[ManifestItem]:
@@ -166,7 +192,7 @@ def _build_crds(classes: list[type], only: type | None = None) -> Iterator[Manif
             yield ManifestItem(definition.to_manifest(definition.build_crd(*versions)), is_crd_of_class=True)
 
 
-def _read_file(file: Any, name: str, warn: Callable[[str], None] | None) -> Iterator[ManifestItem]:
+def _read_file(file: Any, name: str, warn: Callable[[str], None] | None) -> _Parts:
     if inspect.iscoroutinefunction(file.read):
         raise TypeError(f"{name} is an asynchronous file: pass its path, or `await file.read()`")
     text = file.read()
@@ -200,9 +226,7 @@ def _is_other_data(data: str | bytes) -> bool:
         return False
 
 
-def _parse_manifest(
-    text: str | bytes, name: str, warn: Callable[[str], None] | None
-) -> Iterator[ManifestItem]:
+def _parse_manifest(text: str | bytes, name: str, warn: Callable[[str], None] | None) -> _Parts:
     if len(text) > _LARGE_FILE_BYTES and _is_other_data(text):
         raise bad_request(f"{name} is not a Kubernetes manifest: move it, or name only the manifests")
     try:
@@ -216,9 +240,7 @@ def _parse_manifest(
         ) from None
 
 
-def _parse_documents(
-    text: str | bytes, name: str, warn: Callable[[str], None] | None
-) -> Iterator[ManifestItem]:
+def _parse_documents(text: str | bytes, name: str, warn: Callable[[str], None] | None) -> _Parts:
     is_empty = True
     repeated: list[str] = []
     try:
@@ -236,7 +258,7 @@ def _parse_documents(
         for each in repeated:
             warn(f"{name}: {each}, so its last value is used")
     if is_empty:
-        warn_of_empty_manifest(name)
+        yield _EmptyManifest(name)
 
 
 def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[ManifestItem]:

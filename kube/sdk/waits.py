@@ -7,7 +7,9 @@ from typing import Any, Final
 from kube.api import readiness
 from kube.api.apiextensions.custom_object import CustomObject
 from kube.api.printers.registry import printer_for
+from kube.api.types.apps_v1 import Deployment
 from kube.api.types.batch_v1 import Job
+from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.base.concurrency.tasks import TaskOwner
 from kube.base.spelling import find_nearest_name
@@ -18,6 +20,7 @@ from kube.client.wait import ObjectWaiter
 from kube.sdk.pods.endless_pods import wait_for_endless_object
 
 _FINAL_STATES: Final[dict[type, tuple[str, str]]] = {
+    CertificateSigningRequest: ("Denied", "Failed"),
     Job: ("Complete", "Failed"),
     Pod: ("Succeeded", "Failed"),
 }
@@ -30,7 +33,12 @@ _LIFECYCLE_STATES: Final = (
     "pending",
     "ready",
     "containersready",
+    "successcriteriamet",
+    "approved",
+    "denied",
 )
+_LIFECYCLE_FIELD_PATTERN: Final = re.compile(r"status\.(phase|succeeded|failed|completiontime|certificate)\b")
+"""Matches the lowercase conditions about a field that no longer changes in a final state."""
 _END_PATTERN: Final = re.compile(
     r"(?:condition=|.*status\.phase\W*=\W*)?(completed?|succeeded|successcriteriamet|failed)(?:=true)?\W*"
     r"|.*status\.(succeeded|completiontime)\W*(?:=\W*[1-9].*)?"
@@ -101,23 +109,37 @@ class WaitCondition:
         async with TaskOwner("wait") as tasks:
             if (end and kind in ("Job", "Pod")) or (self._is_default and kind == "Job"):
                 tasks.start(give_up_if_endless(), name="endless pods")
-            return await wait.wait_until(self.is_met, seconds, lambda: self._find_final_state(wait))
+            return await wait.wait_until(self.is_met, seconds, lambda: self._find_failure(wait))
 
     def explain_early_end(self, wait: ObjectWaiter) -> str:
         """Returns what has happened to the object at fault, and makes it the wait's ``last``. Returns "" after a timeout."""
-        if state := self._find_final_state(wait):
-            return f"is {state}, which is final"
+        if failure := self._find_failure(wait):
+            return failure
         if self._endless is not None:
             wait.last = self._endless
             return "has a simulated container that never exits"
         return ""
 
+    def _find_failure(self, wait: ObjectWaiter) -> str:
+        if state := self._find_final_state(wait):
+            return f"is {state}, which is final"
+        # Only the wait for the rollout ends here. As in kubectl, one for a condition goes on.
+        if self._is_default and type(wait.last) is Deployment:
+            for obj in wait.objects:
+                if readiness.has_rollout_failed(obj) and not self._predicate(obj):
+                    wait.last = obj
+                    return "has exceeded its progress deadline"
+        return ""
+
     def _find_final_state(self, wait: ObjectWaiter) -> str:
-        """Returns the state of a Job or a pod that has finished without meeting the condition, and makes that
+        """Returns the state of an object that has finished without meeting the condition, and makes that
         object the wait's ``last``. Returns "" if the wait can still succeed.
         """
         states = _FINAL_STATES.get(type(wait.last))
-        if states is None or not (self._is_default or self._name.lower() in _LIFECYCLE_STATES):
+        if states is None:
+            return ""
+        awaits_state = self._name.lower() in _LIFECYCLE_STATES or _LIFECYCLE_FIELD_PATTERN.search(self._text)
+        if not (self._is_default or awaits_state):
             return ""
         # A selector's wait also succeeds if an owner deletes the object.
         harmless = _OWNERS_WITH_NEW_NAMES if wait.name else ()

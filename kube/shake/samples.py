@@ -2,7 +2,7 @@
 with those of the baseline runs.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -54,7 +54,7 @@ async def load_sample_resource_tests(
         spaces = sorted({namespace, *(each.ref.namespace for each in found)} - {""})
         empty = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": each}} for each in spaces]
         await client.apply(empty, field_manager="kube-shake")
-        await client.apply(others, namespace=namespace)
+        await client.apply([_with_default_namespace(each, namespace) for each in others])
         await _create_missing_storage_classes(client, found, notes)
         await cluster.settled(settings.quiet, timeout=settings.timeout)
     except (ApiError, OSError, ValueError) as error:
@@ -238,3 +238,9 @@ async def _wait_for_test_checkpoint(client: Client) -> None:
 def _to_dict(obj: Any) -> Json:
     tree: Json = msgspec.json.decode(serializer.encode(obj))
     return tree
+
+
+def _with_default_namespace(obj: Mapping[str, Any], namespace: str) -> dict[str, Any]:
+    """The server ignores the namespace of a cluster-scoped object."""
+    metadata = obj.get("metadata") or {}
+    return {**obj, "metadata": {**metadata, "namespace": metadata.get("namespace") or namespace}}

@@ -220,8 +220,8 @@ def test_invalid_manifests_are_refused(api, text, message):
 
 
 async def test_objects_are_created_in_order_and_in_their_namespace(api):
-    client = Client(api.transport(), resources=api.resources)
-    made = await client.create_from_manifest(TWO, namespace="given")
+    client = Client(api.transport(), resources=api.resources, namespace="given")
+    made = await client.create_from_manifest(TWO)
     assert [(obj.kind, obj.metadata.namespace) for obj in made] == [
         ("ConfigMap", "own"),
         ("Deployment", "given"),

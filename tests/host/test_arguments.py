@@ -121,7 +121,6 @@ async def try_option(build, value, data_dir):
 
 
 @pytest.mark.long
-@pytest.mark.filterwarnings("ignore:.*contains no objects")
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_an_option_is_refused_or_the_cluster_works(seed, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

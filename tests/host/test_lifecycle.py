@@ -113,7 +113,7 @@ async def test_a_watch_with_bookmarks_gives_up_a_silent_connection(monkeypatch):
 async def test_arguments_are_not_ignored(tmp_path):
     (tmp_path / "app.yaml").write_text("# nothing\n---\n")
     async with Cluster(**BARE) as cluster:
-        with pytest.warns(UserWarning, match="app.yaml contains no objects"):
+        with pytest.raises(ApiError, match=r"app\.yaml has no objects"):
             await cluster.client.apply(tmp_path / "app.yaml")
         (web,) = await cluster.client.apply(WEB)
         with pytest.raises(TypeError, match="named 'web', not 'other'"):

@@ -3,6 +3,7 @@
 import threading
 
 import pytest
+from msgspec.structs import replace
 
 from kube import Client, Cluster, ConnectionFailedError, ForbiddenError
 from kube.testing import BlockingClient, KubeServer
@@ -53,3 +54,19 @@ def test_a_blocking_client_connects_to_a_kubeconfig_and_ends_its_thread():
             with client.watch("rolebindings", namespace="default") as events:
                 assert next(events).object.metadata.name == "readers"
         assert threading.active_count() <= threads
+
+
+async def test_the_groups_of_the_kubeconfig_apply_unless_others_are_given():
+    review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
+
+    async def list_groups(client):
+        return set((await client.create(review)).status.user_info.groups) - {"system:authenticated"}
+
+    async with Cluster(nodes=0, listen=("127.0.0.1", 0)) as cluster:
+        config = cluster.kubeconfig()
+        users = {name: {**user, "as": "bob", "as-groups": ["team"]} for name, user in config.users.items()}
+        async with Client.from_kubeconfig(replace(config, users=users)) as client:
+            assert await list_groups(client.as_user("ada")) == {"team"}
+            other = client.as_user("ada", groups=["other"])
+            assert await list_groups(other) == {"other"}
+            assert await list_groups(other.as_user("eve")) == {"team"}

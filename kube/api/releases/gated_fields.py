@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kube.api import schema
 from kube.api.releases.features import EnabledFeatureGates, fields_added_after_version
 from kube.apimachinery.gofmt import quote
+from kube.apimachinery.managedfields.schema import ListSchema, MapSchema, SchemaNode
 from kube.apimachinery.serializer import DecodeResult
 from kube.base.cache import memoize
 
@@ -155,6 +156,25 @@ def _drop_container_restart_policies(spec: Any) -> Any:
     )
 
 
+def _prune_schema(node: SchemaNode, steps: tuple[_FieldNode, ...], container: str = "") -> SchemaNode:
+    """Returns a copy of the merge schema of a struct, or of a ``container`` of them, without the leaves of ``steps``."""
+    if container == "[]" and node.list is not None:
+        element = _prune_schema(node.list.element, steps)
+        return SchemaNode(list=ListSchema(element, node.list.relation, node.list.keys))
+    if node.map is None:
+        return node
+    if container and node.map.element is not None:
+        return SchemaNode(map=MapSchema(element=_prune_schema(node.map.element, steps)))
+    fields = dict(node.map.fields)
+    for step in steps:
+        key = step.name.rpartition(".")[2]
+        if not step.inner:
+            fields.pop(key, None)
+        elif key in fields:
+            fields[key] = _prune_schema(fields[key], step.inner, step.container)
+    return SchemaNode(map=MapSchema(fields, node.map.element))
+
+
 class FieldMatcher:
     """Finds or drops a given set of fields wherever they occur in objects of one kind."""
 
@@ -177,6 +197,10 @@ class FieldMatcher:
 
     def find_paths(self, obj: Any) -> list[str]:
         return [path for _, path in _find_set_fields(obj, self._steps, "")]
+
+    def remove_from_schema(self, schema: SchemaNode) -> SchemaNode:
+        """Returns a merge schema that does not declare the fields. It is fit only for validation."""
+        return _prune_schema(schema, self._steps)
 
     def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without the fields that this matcher selects. A field that is already set in

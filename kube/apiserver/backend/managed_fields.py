@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ObjectHandler, Resource, ResourceTable, Subresource
 from kube.api.types.core_v1 import Pod
@@ -130,6 +131,7 @@ class ManagedFieldsTracker:
                 reset | exclude_fields(NEVER_OWNED_FIELDS - {("f:metadata",)}, reset)
             )
         self._is_custom = resource.is_custom
+        self._features = features
         self._fits_schema = memoize(256)(self._check_against_schema)
         self._try_record_replica = memoize_recent_calls(self._try_record_diff)
 
@@ -276,6 +278,15 @@ class ManagedFieldsTracker:
     def _empty_object_as_json(self) -> JsonTree:
         return self._objects.to_json_tree(self._objects.zero)
 
+    @cached_property
+    def _declared_schema(self) -> SchemaNode:
+        """The merge schema without the fields that came after the served Kubernetes version."""
+        schema = self._objects.merge_schema
+        if self._features is LATEST or self._is_custom:
+            return schema
+        later = gated_fields.unknown_field_matcher(self._objects.zero.__class__, self._features.version)
+        return later.remove_from_schema(schema)
+
     def _validate_apply_config(self, config: JsonTree) -> None:
         """Validates the body of a server-side apply request. Raises ApiError (400, 500)."""
         given, kind = _get_string_field(config, "apiVersion"), _get_string_field(config, "kind")
@@ -283,7 +294,7 @@ class ManagedFieldsTracker:
             raise bad_request(f"invalid object type: {_format_gvk(given, kind)}")
         if _get_apply_config_metadata(config).get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")
-        if found := validation.find_schema_errors(self._objects.merge_schema, config):
+        if found := validation.find_schema_errors(self._declared_schema, config):
             why = validation.format_errors(found)
             raise ApiError(
                 500, "", f"failed to create typed patch object ({self._describe_object(config)}): {why}"

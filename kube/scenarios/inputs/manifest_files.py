@@ -1,7 +1,6 @@
 """Reads a scenario's manifests, including custom resources whose CRD is in any of them."""
 
 import re
-import warnings
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -76,13 +75,9 @@ def iter_manifest_items(
     for item_path, source in inputs:
         is_pod = isinstance(source, dict) and not {"apiVersion", "kind"} & source.keys()
         try:
-            with warnings.catch_warnings():
-                if isinstance(source, Path) and source.is_file():
-                    # An empty file is an error here, which is raised below with its location.
-                    warnings.filterwarnings("ignore", ".* contains no objects")
-                found = manifest_reader.read_manifests(
-                    {"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source, **options
-                )
+            found = manifest_reader.read_manifests(
+                {"apiVersion": "v1", "kind": "Pod", **source} if is_pod else source, **options
+            )
         except OSError as error:
             raise build_error(item_path, manifest_reader.describe_read_error(error)) from None
         except ApiError as error:

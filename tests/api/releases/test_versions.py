@@ -91,7 +91,10 @@ async def test_two_versions_run_in_one_process() -> None:
         await new.client.create(restarting)
         with pytest.raises(ApiError, match="may not be set for non-init containers"):
             await old.client.create(restarting)
-        assert (await old.client.create(pod(hostnameOverride="b"))).spec.hostname_override is None
+        with pytest.raises(ApiError, match=r'unknown field "spec\.hostnameOverride"'):
+            await old.client.create(pod(hostnameOverride="b"))
+        lenient = await old.client.create(pod(hostnameOverride="b"), field_validation="Ignore")
+        assert lenient.spec.hostname_override is None
         with pytest.raises(ApiError, match="a qualified name must"):
             await old.client.create(pod(nodeSelector={"a/b/c": "a"}))
 
