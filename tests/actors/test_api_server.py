@@ -191,7 +191,7 @@ async def test_a_lasting_obstacle_to_the_start_is_logged_once(cluster, monkeypat
         await namespaces(bootstrap)
 
     monkeypatch.setattr(DefaultObjectBootstrapper, "ensure_namespaces", counted)
-    await cluster.store.unguarded.put(b"/registry/namespaces/default", b"no object")
+    await cluster.store.put(b"/registry/namespaces/default", b"no object")
     async with asyncio.timeout(30):
         await cluster.start(listen=False)
         await often.wait()
