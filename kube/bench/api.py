@@ -13,7 +13,6 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from kube.base.arguments import require_lists
 from kube.base.durations import Span
 from kube.bench.errors import BenchmarkError
 from kube.bench.lifeline import start_child
@@ -67,6 +66,8 @@ def run_benchmark(
     ``asyncio.to_thread``. Files are written only if ``results`` names a directory. A server requires
     ``yes=True``, unless it is one of kube-actors or kind on this machine. Raises BenchmarkError.
     """
+    from kube.base.arguments import require_lists  # noqa: PLC0415  # --against runs this package beside releases that lack it
+
     lists = {"up": up, "allow": allow}
     require_lists(
         "run_benchmark", **{name: each for name, each in lists.items() if not isinstance(each, str)}
